@@ -23,6 +23,9 @@ internal sealed record BucketBackup(string Url, JsonObject Spec, IReadOnlyList<(
 
     public IReadOnlyList<(string Name, string Text)> Credentials { get; init; } = [];
 
+    /// <summary>True if the bucket has copies of the cluster's volumes.</summary>
+    public bool HasVolumes { get; init; }
+
     /// <summary>Searches with the credentials and the phrase of the environment.</summary>
     public static async Task<BucketBackup> FindAsync(string folder, DateTimeOffset? at)
     {
@@ -60,8 +63,10 @@ internal sealed record BucketBackup(string Url, JsonObject Spec, IReadOnlyList<(
                 spec["credentialsGeneration"] = rotation;
             }
 
+            string repository = BackupCopies.PrefixOf("", VolumeRepository.NameOf(phrase));
+            bool hasVolumes = (await bucket.ListAsync(default)).Any(copy => copy.Name.Contains(repository, StringComparison.Ordinal));
             if (spec.Text("storageMax") is { Length: > 0 } max
-                && new FileInfo(chosen).Length > Quantity.Parse(spec.Text("storage")).Value / 64)
+                && (hasVolumes || new FileInfo(chosen).Length > Quantity.Parse(spec.Text("storage")).Value / 64))
             {
                 spec["storage"] = max; // The claim may have grown: the store is several times as large as its compressed backup.
             }
@@ -71,7 +76,10 @@ internal sealed record BucketBackup(string Url, JsonObject Spec, IReadOnlyList<(
                 (TenantKeys.CertificateName, state.Files["pki/ca.crt"]),
                 (TenantKeys.KeyName, state.Files["pki/ca.key"]),
                 (TenantKeys.BackupPhraseName, phrase.Replace("-", "", StringComparison.Ordinal)),
-            ]);
+            ])
+            {
+                HasVolumes = hasVolumes,
+            };
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {

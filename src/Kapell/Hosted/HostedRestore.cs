@@ -167,6 +167,7 @@ internal sealed class HostedRestore(KubeClient live, BucketOpener openBucket, bo
             await new ClusterCopies(space, actions).RestoreAsync(cluster.Name, found, spec, at: null);
         }
 
-        report.Restored(title, $"from {found.Url}{(cluster.NodesWithVolumes is [] ? "" : ", WITHOUT the files of its claims")}");
+        bool lacksFiles = cluster.NodesWithVolumes is not [] && !found.HasVolumes;
+        report.Restored(title, $"from {found.Url}{(lacksFiles ? ", WITHOUT the files of its claims" : "")}");
     }
 }

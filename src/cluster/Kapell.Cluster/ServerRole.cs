@@ -39,7 +39,7 @@ internal sealed class ServerRole : MachineRole
     }
 
     /// <summary>Duties that replace those for backups; null for the usual ones.</summary>
-    public Duty[]? Backups { get; init; }
+    public Duty[]? Backups { get; set; }
 
     /// <summary>Waits for this server's turn to run more than its store and duties; null if it need not wait.</summary>
     public Func<CancellationToken, Task>? Standby { get; set; }

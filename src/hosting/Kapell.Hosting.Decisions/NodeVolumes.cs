@@ -6,7 +6,7 @@ namespace Kapell.Hosting.Decisions;
 
 /// <summary>A bound local volume of a hosted cluster, on a node that is a pod.</summary>
 /// <param name="Claim">The claim in the hosted cluster, as <c>NAMESPACE/NAME</c>.</param>
-/// <param name="Created">The volume's creation timestamp.</param>
+/// <param name="Created">The volume's creation timestamp, or the time at which a restore has sent its files.</param>
 internal sealed record NodeVolume(string Node, string Claim, string Created)
 {
     public static NodeVolume Read(JsonElement json) => new(json.Text("node"), json.Text("claim"), json.Text("created"));

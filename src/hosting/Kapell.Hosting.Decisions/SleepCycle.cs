@@ -95,12 +95,12 @@ internal static class SleepCycle
     }
 
     /// <summary>
-    /// Uploads the last writes before the pods stop. A single replica does that as it stops; three that stop together have no quorum for
-    /// it. A failure is an event, and does not prevent a requested sleep.
+    /// Uploads the last writes before the pods stop. A single replica does that as it stops, but not for its nodes' volumes; three that
+    /// stop together have no quorum for it. A failure is an event, and does not prevent a requested sleep.
     /// </summary>
     private static ManagerStep? Upload(Situation now)
     {
-        if (!now.Cluster.HasBucket || now.Active is not { Pod: { } pod, RunsAlone: false })
+        if (!now.Cluster.HasBucket || now.Active is not { Pod: { } pod } active || active is { RunsAlone: true, State.Volumes: [] })
         {
             return null;
         }

@@ -1,6 +1,6 @@
 using Kapell.Machinery;
 using Kapell.SystemTests.Harness;
-using Kapell.TestKit;
+using static Kapell.SystemTests.Hosting.LabBucket;
 
 namespace Kapell.SystemTests.Hosting;
 
@@ -10,12 +10,6 @@ namespace Kapell.SystemTests.Hosting;
 [TestMethodOrderer(typeof(SourceOrder))]
 public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<SharedLab>
 {
-    private const string Bucket = "http://127.0.0.1:9000/backups", Folder = "/tmp/minio/backups";
-    private const string Id = "kapell", Password = "only-for-this-test";
-    private const string Credentials = $"AWS_ACCESS_KEY_ID={Id} AWS_SECRET_ACCESS_KEY={Password}";
-    private const string Allow = "kubectl annotate --overwrite namespace default kapell.io/egress=127.0.0.1:9000";
-    private static readonly string Minio = Programs.OnPath("minio") ?? Checkout.PathOf("artifacts/minio/bin/minio");
-
     [Fact(Explicit = true)]
     public Task A_bucket_needs_the_namespaces_annotation_and_then_gets_a_backup_before_a_sleep() => RunAsync(static async lab =>
     {
@@ -44,6 +38,28 @@ public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<Shar
     });
 
     [Fact(Explicit = true)]
+    public Task Three_replicas_return_with_their_volumes_but_for_one_that_had_no_room() => RunAsync(static async lab =>
+    {
+        await lab.Server.RunAsync($"{Allow} && kubectl label namespace default kapell.io/node-pods=allowed");
+        lab.Machines.SetWeight(processes: 4);
+        HostedCluster site = await lab.Cluster("site").ApplyAsync("replicas: 3, storage: 1Gi, nodeGroups: [{name: n, kind: Pods, min: 1, "
+            + $"max: 1}}], backup: {{bucket: '{Bucket}/site', secret: s3}}");
+        await site.Inside.UntilAsync("kubectl get serviceaccount default");
+        await site.Inside.ApplyAsync(PodWithClaim("small") + "\n---\n" + PodWithClaim("large"));
+        await site.Inside.RunAsync("kubectl wait pod --all --for=condition=Ready --timeout=5m");
+        await site.Inside.RunAsync("kubectl exec large -- dd if=/dev/zero of=/data/large bs=1M count=600");
+        await site.Inside.RunAsync("kubectl annotate pvc large kapell.io/backup=1m");
+        await site.UntilAsync(static row => row.Is("Ready", "large on .* for lack of room; raise spec.storageMax to 2Gi"));
+        await site.Inside.RunAsync("kubectl delete pod/large pvc/large && kubectl exec small -- sh -c 'echo last >/data/mark'");
+        await site.RunAsync("sleep");
+
+        await PurgeAndRestoreAsync(lab, "site");
+        await site.Inside.UntilAsync("^last$", "kubectl exec small -- cat /data/mark");
+        await site.UntilAsync(static row => row.HasThreeReplicas && !row.Message.Contains("files", StringComparison.Ordinal));
+        await site.PurgeAsync();
+    });
+
+    [Fact(Explicit = true)]
     public Task A_cluster_returns_from_its_bucket_on_a_new_managing_cluster() => RunAsync(static async lab =>
     {
         await lab.Server.RunAsync(Allow);
@@ -61,28 +77,28 @@ public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<Shar
         Assert.Equal(["last"], await shop.Inside.NamesAsync("secrets"));
     });
 
-    /// <summary>Starts a server that ends with the lab's machine.</summary>
-    private static async Task StartMinioAsync(HostingLab lab)
-    {
-        await lab.Machines.InstallAsync(Minio, "server", "/var/minio");
-        await lab.Server.RunAsync($"""
-            mkdir -p {Folder}
-            export MINIO_UPDATE=off MINIO_BROWSER=off MINIO_ROOT_USER={Id} MINIO_ROOT_PASSWORD={Password}
-            setsid -f /var/minio server --address 127.0.0.1:9000 -S /tmp/certs /tmp/minio >/var/lib/kapell/log/minio.log 2>&1
-            """);
-        await lab.Server.UntilAsync("curl -sfm 5 --noproxy '*' http://127.0.0.1:9000/minio/health/cluster");
-        await CreateSecretAsync(lab, "s3");
-    }
-
-    private static Task<string> CreateSecretAsync(HostingLab lab, string name, string variables = "") =>
-        lab.Server.RunAsync($@"printf '%s\n' {Credentials} {variables} | kubectl create secret generic {name} --from-env-file /dev/stdin");
+    private static string PodWithClaim(string name) => $$"""
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: {{name}} }
+        spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi} } }
+        ---
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: {{name}} }
+        spec:
+          terminationGracePeriodSeconds: 0
+          volumes: [{name: data, persistentVolumeClaim: {claimName: {{name}} } }]
+          containers:
+          - {name: main, image: busybox, imagePullPolicy: IfNotPresent, args: [sleep, 1d], volumeMounts: [{name: data, mountPath: /data}]}
+        """;
 
     private Task RunAsync(Func<HostingLab, Task> test)
     {
-        Assert.SkipUnless(File.Exists(Minio), "needs minio");
+        SkipIfMissing();
         return shared.RunAsync(static () => new HostingLab(), async lab =>
         {
-            await lab.OnceAsync(StartMinioAsync);
+            await lab.OnceAsync(StartAsync);
             await test(lab);
         });
     }

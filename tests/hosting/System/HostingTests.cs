@@ -1,5 +1,6 @@
 using Kapell.Machinery;
 using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Hosting;
 
@@ -178,6 +179,27 @@ public sealed class HostingTests(SharedLab shared) : IClassFixture<SharedLab>
         await ResumeDatabaseAsync(shop);
         await lab.Server.UntilAsync("guest", VisitIngress);
         await shop.UntilAsync(row => row.IsHealthy && row.Version == version);
+    });
+
+    [Fact(Explicit = true)]
+    public Task The_rows_return_from_the_bucket_as_of_the_last_sleep() => RunAsync(static async lab =>
+    {
+        LabBucket.SkipIfMissing();
+        await lab.OnceAsync(StartDatabaseAsync);
+        await lab.OnceAsync(LabBucket.StartAsync);
+        await lab.Server.RunAsync(LabBucket.Allow);
+        HostedCluster shop = lab.Cluster("shop");
+        await shop.PatchAsync($"backup: {{bucket: '{LabBucket.Bucket}/shop', secret: s3}}");
+        await Wait.ForAsync(() => lab.Server.TryAsync($"ls -d {LabBucket.Folder}/shop/shop-*-volumes-*/snapshots/*"),
+            static listed => listed.ExitCode == 0, within: 3 * Wait.Deadline);
+        await shop.Inside.UntilAsync($"{Sql} 'create table if not exists late as values (3)'");
+        await shop.SleepAndWakeAsync();
+
+        await LabBucket.PurgeAndRestoreAsync(lab, "shop");
+        await shop.Inside.UntilAsync("files-since", "kubectl get pv -o yaml");
+        await HasRowsAsync(shop);
+        await shop.Inside.SaysAsync("^3$", $"{Sql} 'table late'");
+        await shop.UntilAsync(static row => row.IsHealthy);
     });
 
     [Fact(Explicit = true)]

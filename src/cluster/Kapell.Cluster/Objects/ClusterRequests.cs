@@ -14,18 +14,21 @@ internal static class ClusterRequests
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10); // ample for the loopback
 
     /// <summary>Connects to this server's own API server as administrator.</summary>
-    public static KubeClient AsAdministrator(ClusterLayout layout, int port, TimeProvider time)
+    public static KubeClient AsAdministrator(ClusterLayout layout, int port, TimeProvider time) =>
+        new(AdministratorOf(layout, new UriBuilder(Uri.UriSchemeHttps, "127.0.0.1", port).Uri), time);
+
+    public static RestConfig AdministratorOf(ClusterLayout layout, Uri server)
     {
         X509Certificate2Collection authorities = [];
         authorities.ImportFromPemFile(layout.PkiFile("ca.crt"));
-        return new KubeClient(new RestConfig
+        return new RestConfig
         {
-            Server = new UriBuilder(Uri.UriSchemeHttps, "127.0.0.1", port).Uri,
+            Server = server,
             Authorities = authorities,
             Timeout = Timeout,
             ClientCertificate = TlsCertificate.FromPemFile(layout.PkiFile("super-admin.crt"), layout.PkiFile("super-admin.key")),
             UserAgent = "kapell-up",
-        }, time);
+        };
     }
 
     public static KubeClient AsNode(ClusterLayout layout, TimeProvider time) =>

@@ -94,12 +94,13 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
     {
         bool IsOfGroup(string node) => groups.Any(g => NodePods.GroupOf(node) == g.Name && node.Length == g.Name.Length + 1 + SuffixLength);
         List<NodeVolume> local = [];
-        foreach (KubeObject volume in volumes.Where(static v => v.Status.Text("phase") == "Bound"))
+        foreach (KubeObject volume in volumes.Where(static v => v.Status.Text("phase") == "Bound" && !RestoredVolumes.IsAwaited(v)))
         {
             if (PlacesOf(volume) is [string node] && (_nodes.Contains(node) || (!isFork && IsOfGroup(node))))
             {
                 JsonElement claim = volume.Spec.Get("claimRef");
-                local.Add(new(node, $"{claim.Text("namespace")}/{claim.Text("name")}", volume.Metadata.Text("creationTimestamp")));
+                string created = NodeClaims.SinceOf(volume) ?? volume.Metadata.Text("creationTimestamp");
+                local.Add(new(node, $"{claim.Text("namespace")}/{claim.Text("name")}", created));
             }
         }
 

@@ -33,6 +33,7 @@ internal sealed class TenantHost : IDisposable
     private readonly TimeProvider _time;
     private readonly ServerRole _role;
     private readonly BackupKeeper _backups;
+    private readonly TenantVolumes _volumes;
     private readonly PodGroups _groups;
     private readonly Invitation _invitation;
     private readonly TenantReplica? _replica;
@@ -62,7 +63,6 @@ internal sealed class TenantHost : IDisposable
         };
         _role = new ServerRole(_access.Apply(settings.Serving), new NoNodes(settings.Serving.BindAddress), time, output)
         {
-            Backups = Bucket.Length > 0 ? [backup, copy] : [backup],
             Prepare = PrepareAsync,
             ApiServerMain = (args, clock, seed, logs, said, listening, stopping) =>
                 ApiServerCommand.RunEmbeddedAsync(hooks, args, clock, seed, logs, said, listening, stopping),
@@ -75,8 +75,13 @@ internal sealed class TenantHost : IDisposable
 
         _replica = settings.IsReplicated ? new TenantReplica(settings, _role, time) : null;
         _role.Standby = _replica is null ? null : _replica.StandByAsync;
-        string nameInBucket = $"{settings.Spec.Text("volume")}-{settings.Replica}";
-        _backups = new BackupKeeper(Layout, nameInBucket, settings.Ports.Store, _role.Parts.Say, time)
+        _volumes = new TenantVolumes(settings, _role, _replica, time)
+        {
+            OpenBucket = Bucket.Length > 0 ? () => _egress.OpenBucket(new Uri(Bucket), "backup") : null,
+            IsActive = () => _isActive,
+        };
+        _role.Backups = [backup, .. Bucket.Length > 0 ? [copy] : (Duty[])[], .. _volumes.Duties];
+        _backups = new BackupKeeper(Layout, settings.NameInBucket, settings.Ports.Store, _role.Parts.Say, time)
         {
             Store = _role.Store,
             Every = TimeSpan.FromHours(settings.Spec.Get("backup").Long("everyHours")),
@@ -156,6 +161,7 @@ internal sealed class TenantHost : IDisposable
     {
         _external?.Dispose();
         _egress.Dispose();
+        _volumes.Dispose();
         _backingUp.Dispose();
         _copying.Dispose();
     }
@@ -361,7 +367,15 @@ internal sealed class TenantHost : IDisposable
                 return [];
             case TenantState.CopyPath:
                 _replica?.RefuseIfStray();
-                await SaveAllAsync(cancellation);
+                try
+                {
+                    await _volumes.CopyLastAsync(_groups.Nodes, cancellation);
+                }
+                finally
+                {
+                    await SaveAllAsync(cancellation);
+                }
+
                 return [];
             case TenantState.InvitePath:
                 JoinCommandLine join = await _invitation.MakeAsync(null, InvitationLife, cancellation);

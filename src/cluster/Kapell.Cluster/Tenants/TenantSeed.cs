@@ -61,16 +61,25 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             at = past;
         }
 
+        // One listener serves both downloads: the manager's next offer may already be on its way.
+        using TenantEgress? egress = From.Has("backup") ? new(settings, time) : null;
+        using IBucket? bucket = egress?.OpenBucket(new Uri(new Uri(From.Text("backup")), "."), "from");
+        string download = Path.Combine(draft.Backups, "download");
         try
         {
-            string backup = From.Has("backup") ? await DownloadAsync(draft.Backups, stopping)
+            string backup = bucket is not null ? await DownloadAsync(bucket, download, stopping)
                 : ClusterBackup.Choose(TenantSettings.LayoutIn(source).Backups, phrase, at!.Value);
             ClusterBackup reader = new(draft, time);
             BackupFacts facts = await reader.RestoreAsync(backup, phrase, at, new Dictionary<string, string>(),
-                (snapshot, changes) =>
+                async (snapshot, changes) =>
                 {
                     BackupReplay.Run(snapshot, changes, dropped: isFork ? [Lifecycle.Notes.Prefix, .. Webhooks] : []);
-                    return StoreRestore.RunAsync(snapshot, draft.Etcd, options.NodeName, $"https://127.0.0.1:{options.EtcdPeerPort}");
+                    if (!isFork && bucket is not null)
+                    {
+                        await DownloadVolumesAsync(bucket, new RestoredVolumes(draft, phrase, time), snapshot, at!.Value, stopping);
+                    }
+
+                    await StoreRestore.RunAsync(snapshot, draft.Etcd, options.NodeName, $"https://127.0.0.1:{options.EtcdPeerPort}");
                 });
             output.WriteLine($"copied the objects as of {KubeTime.Format(facts.Time)}");
         }
@@ -79,7 +88,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             throw new UpException($"the source's backups cannot be used: {e.Message}", "delete this Cluster, and choose another moment");
         }
 
-        FolderTree.Delete(draft.Backups);
+        FolderTree.Delete(download);
         options = TenantSettings.In(draft, options);
         if (settings.IsReplicated && (options.ClusterCidr, options.ServiceCidr) != (TenantSettings.PodRange, TenantSettings.ServiceRange))
         {
@@ -143,12 +152,10 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         && NodePods.Wanted(HostedCluster.GroupsOf(settings.Spec), [node.Name]).Any();
 
     /// <returns>The path of the backup, beside which is its log for a moment or a restore.</returns>
-    private async Task<string> DownloadAsync(string folder, CancellationToken stopping)
+    private async Task<string> DownloadAsync(IBucket bucket, string folder, CancellationToken stopping)
     {
         Uri url = new(From.Text("backup"));
         string file = Path.Combine(Directory.CreateDirectory(folder).FullName, "copy" + ClusterBackup.Ending);
-        using TenantEgress egress = new(settings, time);
-        using IBucket bucket = egress.OpenBucket(new Uri(url, "."), "from");
         string log = url.Segments[^1] + BackupLog.Ending;
         try
         {
@@ -165,6 +172,19 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         }
 
         return file;
+    }
+
+    private async Task DownloadVolumesAsync(
+        IBucket bucket, RestoredVolumes volumes, string store, DateTimeOffset at, CancellationToken stopping)
+    {
+        try
+        {
+            (await volumes.DownloadAsync(bucket, store, at, stopping)).ForEach(output.WriteLine);
+        }
+        catch (IOException e)
+        {
+            throw new UpException($"the volumes cannot be downloaded: {e.Message}", "check the bucket, and the claim's room");
+        }
     }
 
     /// <summary>Deletes the tokens that the original accepts and its aggregated APIs, and marks its nodes as copies.</summary>

@@ -51,6 +51,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
 
     public ClusterLayout Layout => LayoutIn(Volume);
 
+    /// <summary>The beginning of the names of this replica's objects in a bucket.</summary>
+    public string NameInBucket => $"{Spec.Text("volume")}-{Replica}";
+
     /// <summary>The store's limit. Caches and controllers hold each object again, and backups need room beside the store.</summary>
     public long QuotaBytes => Sizing.QuotaOf(Spec);
 
