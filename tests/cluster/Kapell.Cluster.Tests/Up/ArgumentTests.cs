@@ -16,6 +16,7 @@ public sealed class ArgumentTests
         "envtest-assets a", "completion bash", "images list", "images prune", "images import a", "backup list", "backup save a",
         "certificates rotate-authority", "cluster create a", "lab up", "lab down", "lab kill a", "consul agent", "consul members",
         "member take-over", "member replace a", "etcdutl log", "etcdutl defrag", "controller-manager --kubeconfig=a",
+        "volumes list", "volumes move a/b c", "volumes restore a/b",
     ];
 
     public static TheoryData<string> Commands =>
@@ -27,7 +28,7 @@ public sealed class ArgumentTests
     {
         (int code, string said) = await RunAsync([.. command.Split(' '), "surplus"]);
         Assert.NotEqual(0, code);
-        Assert.Matches("surplus|Usage:|Too many|exactly one|the one |takes 1 name|name the shell|give --endpoints", said);
+        Assert.Matches("surplus|Usage:|Too many|exactly one|the one |takes 1 name|name the shell|give --endpoints|say list, move", said);
     }
 
     [Fact]

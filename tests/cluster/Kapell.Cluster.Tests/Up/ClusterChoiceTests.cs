@@ -32,7 +32,7 @@ public sealed class ClusterChoiceTests : IDisposable
     private static readonly (string Line, string Says)[] WhileStopped =
     [
         .. new[] { "status", "config", "invite", "certificates rotate-authority", "remove two", "upgrade x", "restore x --only a", "down" }
-            .Select(static line => (line, "no kapell runs on FOLDER")),
+            .Append("volumes").Select(static line => (line, "no kapell runs on FOLDER")),
         .. new[] { "why", "changes", "check", "cluster delete a" }.Select(static line => (line, ":PORT.*\n.*kapell status --.*meant")),
         ("restore x", "FOLDER holds a cluster"), ("images rm a", "no real node runs on FOLDER"),
         ("report ARCHIVE", "worker of meant"), ("logs meant-worker/kubelet", "worker of meant"),
