@@ -131,7 +131,15 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         OomScore.Protect([Environment.ProcessId]);
         _lost = new LostSandboxes(_layout, _programs!.CniFolder, time, output);
         _lost.Remember();
-        _containerd = new ContainerdRunner(_layout, time) { StartTimeout = options.ReadyTimeout, BeforeLaunch = _lost.Remember };
+        _containerd = new ContainerdRunner(_layout, time)
+        {
+            StartTimeout = options.ReadyTimeout,
+            BeforeLaunch = () =>
+            {
+                _lost.Remember();
+                new Shims(_layout).Wake(); // containerd waits for each
+            },
+        };
         await StartContainerdAsync(podRange, stopping);
         OomScore.Protect(new Shims(_layout).List().Append(_containerd.FindRunning() ?? Environment.ProcessId)); // of an older release
         if (await new ShutdownUnit(_layout).EnsureAsync(runtime.ShutdownGrace, stopping) is { } unit)
@@ -275,11 +283,17 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     private async Task WatchDaemonsAsync(CancellationToken stopping)
     {
+        const int RoundsPerShimCheck = 10; // It reads the command line of every process.
         NodeDaemons daemons = new(_layout);
         Daemon[] all = [daemons.Server, .. daemons.OfNode];
-        while (true)
+        for (long round = 1; ; round++)
         {
             await time.DelayAsync(DaemonWatch.Period, stopping);
+            if (round % RoundsPerShimCheck == 0)
+            {
+                new Shims(_layout).Wake();
+            }
+
             await InTurnAsync(() => _containerdWatch!.StepAsync(stopping), stopping); // set before this loop starts
             await InTurnAsync(() => _lost!.StepAsync(stopping), stopping);
             await (_standbyWatch?.StepAsync(stopping) ?? Task.CompletedTask);

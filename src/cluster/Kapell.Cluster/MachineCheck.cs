@@ -30,8 +30,9 @@ internal static class MachineCheck
         }
 
         // An existing etcd has a reserve file and must start even on a full disk, or objects could not be deleted to free space.
+        // A worker that has joined must start too, or its pods would stay down after a reboot.
         long free = new DriveInfo(layout.DataDir).AvailableFreeSpace;
-        if (free < FreeBytesMin && !File.Exists(layout.StoreReserve))
+        if (free < FreeBytesMin && !File.Exists(layout.StoreReserve) && !File.Exists(layout.JoinedFile))
         {
             throw new UpException($"the disk under {layout.DataDir} has only {free >> 20} MiB free; {FreeBytesMin >> 20} MiB are needed",
                 "make room, or choose another folder with --data-dir");

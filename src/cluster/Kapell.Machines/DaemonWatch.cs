@@ -51,5 +51,15 @@ internal sealed class DaemonWatch(Daemon daemon, Func<CancellationToken, Task<bo
         return daemon.IsSuspended() ? DaemonHealth.Suspended : DaemonHealth.Silent;
     }
 
-    private void Say(string text) => output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {daemon.Name} {VisibleText.Line(text)}");
+    private void Say(string text)
+    {
+        try
+        {
+            output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {daemon.Name} {VisibleText.Line(text)}");
+        }
+        catch (IOException)
+        {
+            // The output may be a file on a full disk. That cannot be reported anywhere, and must not prevent a restart.
+        }
+    }
 }

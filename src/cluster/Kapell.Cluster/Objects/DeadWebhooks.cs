@@ -2,18 +2,25 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, Leases,
-/// EndpointSlices and Nodes. A webhook that answers with a denial is not down.
+/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, ReplicaSets,
+/// Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the controllers or the scheduler.
 /// </summary>
 internal static class DeadWebhooks
 {
     /// <summary>The words before the webhook's name in upstream's message. The API has no reason for this error.</summary>
     public const string Failure = "failed calling webhook";
+
+    /// <summary>Pod Security refuses a pod before a validating webhook is called, but not this one.</summary>
+    private const string RestrictedPod = """
+        {"containers": [{"name": "c", "image": "busybox", "securityContext": {"runAsNonRoot": true, "allowPrivilegeEscalation": false,
+          "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}}]}
+        """;
 
     private static readonly RequestOptions DryRun = new() { DryRun = true };
 
@@ -22,6 +29,9 @@ internal static class DeadWebhooks
 
     /// <summary>The controller manager and the scheduler give up a renewal of their Leases after this time.</summary>
     private static readonly TimeSpan RenewalMax = TimeSpan.FromSeconds(5);
+
+    /// <summary>Four times the duration of those Leases.</summary>
+    private static readonly TimeSpan LeaseAgeMax = TimeSpan.FromMinutes(1);
 
     public static async Task<List<ProblemException>> FindAsync(RestConfig admin, TimeProvider time, CancellationToken stopping)
     {
@@ -35,9 +45,10 @@ internal static class DeadWebhooks
                 select new Hook(resource.Resource.TrimEnd('s'), configuration.Name, hook));
         }
 
+        List<ProblemException> dead = await FindDeniedLeaseAsync(client, time, stopping) is { } denied ? [denied] : [];
         if (hooks.Count == 0)
         {
-            return [];
+            return dead;
         }
 
         IReadOnlyList<KubeObject> namespaces = (await client.ListAsync(Resources.Namespaces, "", stopping)).Items;
@@ -48,12 +59,9 @@ internal static class DeadWebhooks
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
         string?[] errors = [ofRenewal, .. await creations];
-
-        List<ProblemException> dead = [];
         foreach (Hook hook in hooks)
         {
-            string failure = $"{Failure} \"{hook.Name}\"";
-            if (Array.Find(errors, e => e?.Contains(failure, StringComparison.Ordinal) == true) is { } error)
+            if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)
             {
                 dead.Add(hook.Problem($"the cluster's own writes fail: {error}"));
             }
@@ -65,6 +73,35 @@ internal static class DeadWebhooks
         }
 
         return dead;
+    }
+
+    private static async Task<ProblemException?> FindDeniedLeaseAsync(KubeClient client, TimeProvider time, CancellationToken stopping)
+    {
+        foreach (string holder in (string[])["kube-controller-manager", "kube-scheduler"])
+        {
+            // A rule may refuse the administrator and allow the holder, so only an old Lease counts.
+            if (await client.FindAsync(Resources.Leases, new ObjectKey("kube-system", holder), stopping) is not { } lease
+                || (KubeTime.TryParse(lease.Spec.Text("renewTime"), out DateTimeOffset at) && time.GetUtcNow() - at < LeaseAgeMax))
+            {
+                continue;
+            }
+
+            try
+            {
+                await client.PatchAsync(Resources.Leases, lease.Key, PatchKind.Merge, new JsonObject(), DryRun, stopping);
+            }
+            catch (StatusException e) when (!e.Message.Contains(Failure, StringComparison.Ordinal))
+            {
+                return new ProblemException(VisibleText.Line($"{holder} does not work, because it cannot renew its Lease: {e.Message}"),
+                    "exempt the API group coordination.k8s.io from that webhook or policy, or delete it");
+            }
+            catch (StatusException)
+            {
+                break; // The caller names the webhook that is down.
+            }
+        }
+
+        return null;
     }
 
     private static IEnumerable<(GroupVersionResource Resource, string Namespace, JsonObject Json)> Samples(
@@ -84,12 +121,30 @@ internal static class DeadWebhooks
             if (namespaces.FirstOrDefault(n => !n.IsDeleting && selector.Matches(n.Labels)) is { } space)
             {
                 JsonObject pod = Named();
-                pod["metadata"]!["labels"] = new JsonObject(hook.Json.Get("objectSelector").TextMap("matchLabels")
-                    .Select(static label => KeyValuePair.Create(label.Key, (JsonNode?)label.Value)));
-                pod["spec"] = new JsonObject { ["containers"] = new JsonArray(new JsonObject { ["name"] = "c", ["image"] = "busybox" }) };
+                pod["metadata"]!["labels"] = LabelsFor(hook.Json.Get("objectSelector"));
+                pod["spec"] = JsonNode.Parse(RestrictedPod);
                 yield return (Resources.Pods, space.Name, pod);
+
+                JsonObject set = Named();
+                set["metadata"]!["labels"] = LabelsFor(hook.Json.Get("objectSelector"));
+                set["spec"] = JsonNode.Parse($$"""
+                    {"selector": {"matchLabels": {"a": "b"} },
+                     "template": {"metadata": {"labels": {"a": "b"} }, "spec": {{RestrictedPod}} } }
+                    """);
+                yield return (Resources.ReplicaSets, space.Name, set);
             }
         }
+    }
+
+    private static JsonObject LabelsFor(JsonElement selector)
+    {
+        JsonObject labels = new(selector.TextMap("matchLabels").Select(static l => KeyValuePair.Create(l.Key, (JsonNode?)l.Value)));
+        foreach (JsonElement match in selector.Items("matchExpressions").Where(static m => m.Text("operator") is "In" or "Exists"))
+        {
+            labels[match.Text("key")] ??= match.Items("values").Select(static value => value.ToString()).FirstOrDefault("");
+        }
+
+        return labels;
     }
 
     /// <returns>Null unless the request ends with an internal error.</returns>
@@ -114,6 +169,17 @@ internal static class DeadWebhooks
         public bool MatchesLeases => Json.Items("rules").Any(static rule =>
             rule.Items("apiGroups").Any(static group => $"{group}" is "*" or "coordination.k8s.io")
             && rule.Items("resources").Any(static resource => $"{resource}" is "*" or "*/*" or "leases"));
+
+        /// <summary>The part of an error that tells this webhook from others of its name, as two versions of a mesh have them.</summary>
+        private string Address => Json.Get("clientConfig", "service") is var service && service.Has("name")
+            ? $"{service.Text("name")}.{service.Text("namespace")}.svc" : Json.Get("clientConfig").Text("url");
+
+        public bool IsBlamedBy(string error, List<Hook> all)
+        {
+            bool HasAddressOf(Hook hook) => error.Contains(hook.Address, StringComparison.Ordinal);
+            return error.Contains($"{Failure} \"{Name}\"", StringComparison.Ordinal)
+                && (HasAddressOf(this) || !all.Exists(other => other.Name == Name && HasAddressOf(other)));
+        }
 
         public ProblemException Problem(string why) => new(VisibleText.Line(why),
             $"kubectl delete {Kind} {ShellText.Quote(Configuration)}; only if its server cannot be brought back, "

@@ -13,6 +13,9 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly HashSet<string> _silentNodes =
         [.. nodes.Where(static n => n.Condition("Ready").Text("status") == "Unknown").Select(static n => n.Name)];
 
+    /// <summary>The names by which a volume can be tied to a node that exists.</summary>
+    private readonly HashSet<string> _hosts = [.. nodes.Select(static n => n.Labels.GetValueOrDefault("kubernetes.io/hostname", n.Name))];
+
     private readonly HashSet<string> _fullNodes =
         [.. nodes.Where(static n => n.Condition("DiskPressure").Text("status") == "True").Select(static n => n.Name)];
 
@@ -43,6 +46,12 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
                 return new ProblemException($"{workload} waits for {home}, whose disk has its claim {VisibleText.Line(claim)}",
                     $"start {home} again; if its disk is lost, kapell remove {home} --move-volumes takes the newest copy, "
                         + $"and kapell remove {home} --abandon-volumes gives up its files");
+            }
+
+            if (pod.Spec.Text("nodeName") == "" && _hosts.Count > 0 && _nodeByClaim[claim].Except(_hosts).FirstOrDefault() is { } gone)
+            {
+                return new ProblemException(VisibleText.Line($"{workload} waits, because {gone} has left with its claim {claim}"),
+                    VisibleText.Line($"join {gone} again; or kapell volumes move {claim} NODE takes the newest copy; or delete the claim"));
             }
 
             if (_nodeByHeldClaim[claim].FirstOrDefault() is { } holder)

@@ -46,6 +46,9 @@ internal sealed class Shims(ClusterLayout layout)
         return shims.Length;
     }
 
+    /// <summary>Continues the shims that a signal has stopped. Until then, their pods can neither restart nor end.</summary>
+    public void Wake() => Send(List().Where(Signals.IsSuspended), Signals.Continue);
+
     /// <summary>The sandboxes of the shims of runc, which serves a whole pod with one.</summary>
     public IEnumerable<string> Sandboxes() => List().Select(static pid => Read($"/proc/{pid}/cmdline").Split('\0'))
         .Where(static words => words[0].EndsWith("containerd-shim-runc-v2", StringComparison.Ordinal))

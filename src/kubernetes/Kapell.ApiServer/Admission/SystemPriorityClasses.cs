@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Storage;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
@@ -20,11 +21,6 @@ internal static class SystemPriorityClasses
     {
         foreach ((string name, long value, string description) in Classes)
         {
-            if (await store.GetAsync(definition, new ObjectKey("", name), cancellation) is not null)
-            {
-                continue;
-            }
-
             JsonObject wanted = new()
             {
                 ["apiVersion"] = "scheduling.k8s.io/v1", ["kind"] = "PriorityClass",
@@ -33,11 +29,14 @@ internal static class SystemPriorityClasses
             };
             try
             {
-                await store.CreateAsync(definition, wanted, cancellation);
+                if (await store.GetAsync(definition, new ObjectKey("", name), cancellation) is null)
+                {
+                    await store.CreateAsync(definition, wanted, cancellation);
+                }
             }
-            catch (StatusException e) when (e.IsAlreadyExists)
+            catch (StatusException e) when (e.IsAlreadyExists || e.Status.Reason == EtcdStorage.ReadError)
             {
-                // API servers that start together race to create the same class.
+                // API servers that start together race to create the same class. A damaged one can be deleted only after the start.
             }
         }
     }

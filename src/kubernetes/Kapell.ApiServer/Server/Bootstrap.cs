@@ -209,24 +209,25 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
             return;
         }
 
-        if (await context.Store.GetAsync(definition, key, cancellation) is null)
+        try
         {
-            try
+            if (await context.Store.GetAsync(definition, key, cancellation) is null)
             {
                 await context.Store.CreateAsync(definition, Corrected(make()), cancellation);
             }
-            catch (StatusException e) when (e.IsAlreadyExists)
+            else if (keep is not null)
             {
-                // All API servers race to create the same object.
-                return;
+                await context.Store.UpdateAsync(definition, key, null, Corrected, cancellation);
             }
-
-            return;
         }
-
-        if (keep is not null)
+        catch (StatusException e) when (e.IsAlreadyExists)
         {
-            await context.Store.UpdateAsync(definition, key, null, Corrected, cancellation);
+            // All API servers race to create the same object.
+        }
+        catch (StatusException e) when (e.Status.Reason == EtcdStorage.ReadError)
+        {
+            // The object can be deleted only after the start. A later round then creates it.
+            HttpLog.HookFailed(context.Logs.CreateLogger("Kapell.ApiServer"), "bootstrap-controller", e.Message);
         }
     }
 }

@@ -18,7 +18,7 @@ internal sealed class JobBackoff
     {
         TimeSpan wait = failures > 10 ? Max : First * Math.Pow(2, failures - 1);
         TimeSpan left = lastFailure.Plus(wait < Max ? wait : Max) - now;
-        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        return left > TimeSpan.Zero && !lastFailure.IsOfWrongClock(now) ? left : TimeSpan.Zero;
     }
 
     public TimeSpan Left(DateTimeOffset now) => _failures == 0 ? TimeSpan.Zero : Left(_lastFailure, _failures, now);

@@ -26,9 +26,12 @@ internal static class PodView
             return false;
         }
 
-        return minReadySeconds == 0
-            || (Times.TryParse(ready.Text("lastTransitionTime"), out DateTimeOffset since) && since.PlusSeconds(minReadySeconds) <= now);
+        return minReadySeconds == 0 || (Times.TryParse(ready.Text("lastTransitionTime"), out DateTimeOffset since)
+            && (since.PlusSeconds(minReadySeconds) <= now || since.IsOfWrongClock(now)));
     }
+
+    /// <summary>True if a past event's date is far ahead, as after a clock was set back. Nothing may wait for that date.</summary>
+    public static bool IsOfWrongClock(this DateTimeOffset date, DateTimeOffset now) => date - now > TimeSpan.FromMinutes(10);
 
     public static DateTimeOffset ReadySince(this KubeObject pod) =>
         Times.TryParse(pod.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset t) ? t : DateTimeOffset.MinValue;

@@ -48,6 +48,21 @@ public sealed class DamagedObjectTests
     }
 
     [Fact]
+    public async Task A_server_starts_although_its_own_objects_are_damaged()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync(InFiles);
+        await StopAndDamageAsync(server, "/priorityclasses/system-node-critical");
+        FlipBit(server, "/namespaces/kube-node-lease");
+        await server.StartAsync(InFiles);
+
+        ObjectKey space = new("", "kube-node-lease");
+        StatusException unread = await Assert.ThrowsAsync<StatusException>(() => server.Client.GetAsync(Resources.Namespaces, space, None));
+        Assert.Equal("StorageReadError", unread.Status.Reason);
+        await server.Client.DeleteAsync(Resources.Namespaces, space, DeleteOptions.None, None);
+    }
+
+    [Fact]
     public async Task A_damaged_claim_is_replaced_only_when_its_volume_outlives_that()
     {
         using TestFolder backups = new();

@@ -43,6 +43,8 @@ public sealed class UnattendedTests
     [Theory]
     [InlineData("Fail", "pods", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}", "own writes fail")]
     [InlineData("Fail", "pods", "objectSelector: {matchLabels: {inject: sidecar}}", "own writes fail")]
+    [InlineData("Fail", "pods", "objectSelector: {matchExpressions: [{key: inject, operator: Exists}]}", "own writes fail")]
+    [InlineData("Fail", "replicasets", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
     public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
     {
@@ -69,6 +71,45 @@ public sealed class UnattendedTests
             () => DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0);
 
         Assert.Contains(said, Assert.Single(dead).Why, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Of_two_webhooks_with_one_name_only_the_dead_one_is_named_even_in_a_restricted_namespace()
+    {
+        static string Webhook(string name, string resource) => $$"""
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: {{name}} },
+             webhooks: [{name: same.kapell.test, admissionReviewVersions: [v1], sideEffects: None,
+               clientConfig: {url: "https://127.0.0.1:{{Ports.Next()}}/"},
+               rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [{{resource}}]}]}]}
+
+            """;
+        ProblemException dead = await FindOneAsync("""
+            {apiVersion: v1, kind: Namespace, metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: restricted} } }
+            ---
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: a} }
+
+            """ + Webhook("other", "secrets") + Webhook("dead", "pods"));
+
+        Assert.StartsWith("kubectl delete validatingwebhookconfiguration dead;", dead.NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_policy_that_stops_the_scheduler_is_named()
+    {
+        ProblemException denied = await FindOneAsync("""
+            {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: kube-scheduler, namespace: kube-system},
+             spec: {renewTime: "2020-01-01T00:00:00.000000Z"}}
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: team}, spec: {
+              matchConstraints: {resourceRules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [UPDATE], resources: ["*"]}]},
+              validations: [{expression: has(object.metadata.labels)}]}}
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicyBinding, metadata: {name: team},
+             spec: {policyName: team, validationActions: [Deny]}}
+            """);
+
+        Assert.Matches("^kube-scheduler does not work.*ValidatingAdmissionPolicy 'team'", denied.Why);
     }
 
     [Fact]
@@ -105,5 +146,17 @@ public sealed class UnattendedTests
         KubeObject full = Parse("{metadata: {name: dead}, status: {conditions: [{type: DiskPressure, status: 'True'}]}}");
         Assert.Equal("ReplicaSet shop/db waits for room on dead, whose disk has its claim shop/data",
             Assert.Single(new WaitingWorkloads([full], [volume]).Among(pods[..^1])).Why);
+        Assert.Equal("ReplicaSet shop/db waits, because dead has left with its claim shop/data",
+            Assert.Single(new WaitingWorkloads([Node("well", "True")], [volume]).Among(pods[..^1])).Why);
+    }
+
+    private static async Task<ProblemException> FindOneAsync(string objects)
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        await new Applier(server.Client, "test", TimeProvider.System)
+            .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(objects), "test"), "", None);
+        return Assert.Single(await Wait.ForAsync(
+            () => DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0));
     }
 }

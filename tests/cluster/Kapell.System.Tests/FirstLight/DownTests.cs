@@ -115,7 +115,7 @@ public sealed class DownTests() : FirstLightTest(shared: null)
         await RunWebAsync(new Kubectl(other, ""));
         string shim = Assert.Single(Lines(await Machine.RunAsync("pgrep containerd-shim")));
 
-        await other.RunAsync($"kill -STOP $(cat {Data}/containerd/containerd.pid)"); // its own server replaces it meanwhile
+        await other.RunAsync($"kill -STOP $(cat {Data}/containerd/containerd.pid) {shim}"); // its own server revives both
         await Machine.RunAsync($"{Up} && {Down}");
         await other.UntilAsync($"grep 'containerd had ended, and runs again' {Data}/log/up.log");
         await new Kubectl(other, "").UntilAsync("alive", "exec web -- echo alive");

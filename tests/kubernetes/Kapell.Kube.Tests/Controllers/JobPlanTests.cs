@@ -89,6 +89,10 @@ public sealed class JobPlanTests
         Assert.Equal(TimeSpan.Zero, backoff.Left(failed.FinishedAt()));
     }
 
+    [Fact]
+    public void A_failure_that_a_fast_clock_has_dated_delays_nothing() =>
+        Assert.Equal(TimeSpan.Zero, JobBackoff.Left(Now.AddHours(5), failures: 1, Now));
+
     private static KubeObject Job(string spec, string status) => Doc.Of($$"""
         {"apiVersion":"batch/v1","kind":"Job","metadata":{"name":"j","namespace":"default","uid":"j"},"spec":{ {{spec}} },"status":{ {{status}} } }
         """);
