@@ -130,6 +130,11 @@ internal static class BackupCommand
         using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
         string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
 
+        // The server takes this backup for its next periodic one, so it needs the same claims.
+        using KubeClient hasty = new(client.Config with { Timeout = TimeSpan.FromSeconds(10) }, time);
+        bool needsPeriod = named is null && askedForVolumes is null && !withVolumes && await BackupKeeper.HasPeriodsAsync(hasty, stopping);
+        withVolumes |= needsPeriod;
+
         // A survivor's store is worth saving before a recovery, but not under a name that dates it as current.
         ClusterBackup backup = new(layout, time)
         {
@@ -137,6 +142,7 @@ internal static class BackupCommand
             Cluster = (client, server.NodeName),
             Progress = Console.Error.WriteLine,
             SharesVolumes = named is null,
+            NeedsPeriod = needsPeriod,
             Parts = DataPart.InBackups,
         };
         BackupFacts saved = await backup.SaveAsync(file, server.EtcdPort, withVolumes, stopping);

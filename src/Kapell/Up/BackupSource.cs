@@ -81,7 +81,7 @@ internal static class BackupSource
         using Repository repository = new(folder, phrase);
         try
         {
-            IEnumerable<string> objects = (await bucket.ListAsync(stopping)).Select(static found => found.Name);
+            IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
             await new RepositoryMirror(repository, bucket, BackupCopies.PrefixOf(server, folder), objects).DownloadAsync(stopping);
             return folder;
         }

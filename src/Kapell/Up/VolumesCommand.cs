@@ -19,7 +19,7 @@ namespace Kapell.Cli.Up;
 internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, TimeProvider time, TextReader input, TextWriter output)
 {
     private static readonly (string Verb, string Flags)[] Forms =
-        [("list", "output"), ("move", "timeout yes dry-run"), ("restore", "at to timeout yes dry-run")];
+        [("list", "output"), ("move", "timeout yes dry-run"), ("restore", "at to accept-damage timeout yes dry-run")];
 
     public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static form => form.Verb)];
 
@@ -33,6 +33,9 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
 
     public bool IsDryRun { get; init; }
 
+    /// <summary>True restores the last copy even if it is not whole.</summary>
+    public bool AcceptsDamage { get; init; }
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextReader input, TextWriter output)
     {
         FlagSet flags = new("kapell volumes [list|move|restore]",
@@ -43,6 +46,8 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         ClusterFlags cluster = new(flags, "The server's folder.");
         FlagValue<string> at = flags.String("at", "now", $"With restore: take the last copy before this moment: now, {PastTime.Examples}.");
         FlagValue<string> to = flags.String("to", "", "With restore: the name of a new claim in the same namespace. No pod is stopped.");
+        FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
+            "With restore: take the last copy even if it is incomplete, or not of one moment.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long pods may take to stop, and to start.");
         FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask before a copy takes the place of newer files.");
         FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only check, and say what would happen.");
@@ -57,6 +62,11 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         }
 
         string verb = CheckArguments(flags);
+        if (to.Value.Contains('/', StringComparison.Ordinal))
+        {
+            throw new FlagException("--to takes a name without a namespace; the new claim is in that of its original");
+        }
+
         ClusterLayout layout = cluster.Layout();
         await NodeOwner.BecomeAsync(layout, time);
         ReadyState server = RunningServer.Of(layout);
@@ -73,6 +83,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             Timeout = timeout.Value,
             IsConfirmed = yes.Value,
             IsDryRun = dryRun.Value,
+            AcceptsDamage = acceptsDamage.Value,
         };
         string claim = flags.Arguments[1];
         DateTimeOffset moment = at.Value == "now" ? time.GetUtcNow() : PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone);
@@ -205,12 +216,14 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         SavedCopy copy = SavedCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), at)
             ?? throw new UpException($"this server has no copy of {name} from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before",
                 "choose a later moment, or a server that kapell volumes names");
+        copy = AcceptsDamage ? copy.Newer ?? copy : copy;
         ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
         bool replaces = newName.Length == 0;
         ClaimGroup group = await rewind.CheckAsync(claim, stopsPods: replaces, stopping);
         string target = replaces ? name : $"{group.Namespace}/{newName}";
         output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}" + (!replaces ? ""
-            : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")));
+            : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")
+            + copy.OfferNewer(name, time.GetUtcNow())));
         if (GoesOn(asks: replaces))
         {
             using PosixSignalRegistration hangUp = OutliveTerminal();

@@ -118,6 +118,9 @@ public sealed class VolumeMoveTests
         await server.RunAsync(restore + " --to earlier && kubectl wait --for=jsonpath={.status.phase}=Bound pvc/earlier --timeout=3m");
         await node.SaysAsync("^second third$", "cat /var/lib/kapell/volumes/*/mark | sort | xargs");
         await server.RefusesAsync("default/earlier exists", restore + " --to earlier");
+        await server.RefusesAsync("without a namespace", restore + " --to other/earlier");
+        await server.RunAsync("""kubectl patch pvc earlier -p '{"spec": {"resources": {"requests": {"storage": "9Gi"}}}}'""");
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.capacity.storage}=9Gi pvc/earlier --timeout=3m");
         await server.RunAsync("kubectl delete pvc earlier");
 
         await server.RefusesAsync("nothing was changed", restore + " </dev/null");
@@ -142,6 +145,7 @@ public sealed class VolumeMoveTests
             export KAPELL_RECOVERY_PHRASE=$(cat /var/lib/kapell/pki/recovery-phrase)
             kapell restore /var/lib/kapell/backups --at now --copy --data-dir /tmp/copy >/dev/null && cat /tmp/copy/volumes/*/mark
             """);
+        await server.SaysAsync("with volumes", "kapell backup save");
 
         await lab.LabAsync("kill", "node1");
         await server.RefusesAsync("--move-volumes", "kapell remove node1");

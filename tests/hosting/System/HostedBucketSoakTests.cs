@@ -47,14 +47,19 @@ public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<Shar
         await site.Inside.UntilAsync("kubectl get serviceaccount default");
         await site.Inside.ApplyAsync(PodWithClaim("small") + "\n---\n" + PodWithClaim("large"));
         await site.Inside.RunAsync("kubectl wait pod --all --for=condition=Ready --timeout=5m");
+        await lab.Server.UntilAsync($"[ $(ls -d {Folder}/site/*/snapshots/* | wc -l) -ge 2 ]");
         await site.Inside.RunAsync("kubectl exec large -- dd if=/dev/zero of=/data/large bs=1M count=600");
         await site.Inside.RunAsync("kubectl annotate pvc large kapell.io/backup=1m");
         await site.UntilAsync(static row => row.Is("Ready", "large on .* for lack of room; raise spec.storageMax to 2Gi"));
-        await site.Inside.RunAsync("kubectl delete pod/large pvc/large && kubectl exec small -- sh -c 'echo last >/data/mark'");
+        await site.Inside.RunAsync("kubectl exec small -- sh -c 'echo last >/data/mark'");
         await site.RunAsync("sleep");
 
         await PurgeAndRestoreAsync(lab, "site");
         await site.Inside.UntilAsync("^last$", "kubectl exec small -- cat /data/mark");
+        await site.UntilAsync(static row => row.Is("Ready", "large on .* was left out of the copies"));
+        await site.Inside.RefusesAsync("", "kubectl exec large -- ls /data");
+        await site.Inside.RunAsync("kubectl annotate pv --all kapell.io/not-copied-since-");
+        await site.Inside.UntilAsync("kubectl exec large -- ls /data");
         await site.UntilAsync(static row => row.HasThreeReplicas && !row.Message.Contains("files", StringComparison.Ordinal));
         await site.PurgeAsync();
     });

@@ -159,7 +159,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             await bucket.PutAsync(prefix + file.Name, source, there[file.Name], stopping);
         }
 
-        int damaged = await MirrorRepositoriesAsync(bucket, server, there.Keys, stopping);
+        int damaged = await MirrorRepositoriesAsync(bucket, server, there, stopping);
         bool hasNew = false;
         foreach (FileInfo backup in backups)
         {
@@ -216,20 +216,21 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         return await bucket.ListAsync(stopping);
     }
 
-    /// <param name="there">The names of this server's objects, without its own.</param>
+    /// <param name="there">The sizes of this server's objects, by their names without its own.</param>
     /// <returns>The number of <see cref="RepositoryMirror.DamagedPacks"/>.</returns>
-    private async Task<int> MirrorRepositoriesAsync(IBucket bucket, string server, IEnumerable<string> there, CancellationToken stopping)
+    private async Task<int> MirrorRepositoriesAsync(
+        IBucket bucket, string server, Dictionary<string, long> there, CancellationToken stopping)
     {
         int damaged = 0;
 
         // A backup that has left this server early stays in the bucket for the whole retention, and so must its volumes.
         DateTimeOffset oldest = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
-        DateTimeOffset keptSince = there.Where(name => !File.Exists(Path.Combine(layout.Backups, name)))
+        DateTimeOffset keptSince = there.Keys.Where(name => !File.Exists(Path.Combine(layout.Backups, name)))
             .Select(ClusterBackup.TimeOf).Where(at => at > oldest).Min() ?? DateTimeOffset.MaxValue;
         foreach ((string folder, string phrase) in TakesRepository ? VolumeRepository.List(layout) : [])
         {
             using Repository repository = new(folder, phrase);
-            RepositoryMirror mirror = new(repository, bucket, PrefixOf(server, folder), there.Select(name => $"{server}-{name}"));
+            RepositoryMirror mirror = new(repository, bucket, PrefixOf(server, folder), there.Select(o => ($"{server}-{o.Key}", o.Value)));
             await mirror.UploadAsync(keptSince, stopping);
             damaged += mirror.DamagedPacks.Count;
         }

@@ -265,12 +265,12 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
 
         return bytes <= BackupSettings.Of(layout).BytesMax ? null
-            : new($"the backups that must stay take {bytes >> 20} MiB, which is more than --backup-size",
+            : new($"the backups that must stay, or that restic has locked, take {bytes >> 20} MiB, which is more than --backup-size",
                 $"raise that setting, or leave claims out with the annotation {CopyPeriod.Annotation}={CopyPeriod.Never}");
     }
 
     /// <returns>False also if the API server does not tell. The store's backup must not wait for that.</returns>
-    private static async Task<bool> HasPeriodsAsync(KubeClient client, CancellationToken stopping)
+    public static async Task<bool> HasPeriodsAsync(KubeClient client, CancellationToken stopping)
     {
         try
         {

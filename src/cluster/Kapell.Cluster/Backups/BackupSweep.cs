@@ -49,14 +49,21 @@ internal sealed class BackupSweep(ClusterLayout layout, TimeProvider time)
     private long Shrink(List<FileInfo> own, HashSet<string> kept, CancellationToken stopping)
     {
         Stack<FileInfo> spare = new(own.Skip(KeptWhateverTheSize).Where(backup => !kept.Contains(backup.FullName)));
-        DateTimeOffset copiesSince = DateTimeOffset.MinValue;
+        DateTimeOffset? copiesSince = null;
         while (true)
         {
-            VolumeRepository.Expire(layout, time, stopping, copiesSince);
+            // While restic has a lock, the deletion of a backup frees nothing, and so all would go.
+            bool isFreed = VolumeRepository.Expire(layout, time, stopping, copiesSince);
             long bytes = own.Sum(static backup => backup.Length) + VolumeRepository.Bytes(layout);
-            if (bytes <= BytesMax || copiesSince == DateTimeOffset.MaxValue)
+            if (bytes <= BytesMax || !isFreed || copiesSince == DateTimeOffset.MaxValue)
             {
                 return bytes;
+            }
+
+            if (copiesSince is null)
+            {
+                copiesSince = DateTimeOffset.MinValue; // The last hour's copies are thinned out before a backup goes.
+                continue;
             }
 
             if (spare.TryPop(out FileInfo? oldest))

@@ -22,14 +22,17 @@ internal static class SnapshotTags
 
     /// <summary>Picks the snapshots between backups that have expired. Those from the future stay.</summary>
     /// <param name="since">The time of the oldest hourly one that may stay.</param>
-    /// <param name="inBackups">The volumes of which a backup has a copy. Their newest whole snapshots stay whatever their age.</param>
+    /// <param name="inBackups">The volumes of which a backup has a copy. Their last snapshot stays, and their last whole one.</param>
+    /// <param name="isShort">True if room is short, so that the last <see cref="Span"/> is thinned out too.</param>
     public static IEnumerable<Snapshot> Expired(
-        IEnumerable<Snapshot> snapshots, DateTimeOffset now, DateTimeOffset since, IReadOnlySet<string> inBackups)
+        IEnumerable<Snapshot> snapshots, DateTimeOffset now, DateTimeOffset since, IReadOnlySet<string> inBackups, bool isShort)
     {
+        bool IsRecent(Snapshot snapshot) => now - snapshot.Time <= Span;
         Snapshot[] best = [.. snapshots.Where(s => s.Time <= now).OrderByDescending(static s => (s.IsWhole(), s.Time))];
-        IEnumerable<Snapshot> last = best.Where(s => inBackups.Contains(s.Volume)).DistinctBy(static s => s.Volume);
+        IEnumerable<Snapshot> last = best.Where(s => inBackups.Contains(s.Volume) || IsRecent(s)).GroupBy(static s => s.Volume)
+            .SelectMany(static ofVolume => new[] { ofVolume.First(), ofVolume.MaxBy(static s => s.Time)! });
         IEnumerable<Snapshot> hourly = best.Where(s => s.IsBetweenBackups() && s.Time >= since)
             .DistinctBy(static s => (s.Volume, s.Time.UtcTicks / Span.Ticks));
-        return best.Where(s => s.IsBetweenBackups() && now - s.Time > Span).Except(last).Except(hourly);
+        return best.Where(s => s.IsBetweenBackups() && (isShort || !IsRecent(s))).Except(last).Except(hourly);
     }
 }

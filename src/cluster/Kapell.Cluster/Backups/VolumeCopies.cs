@@ -14,6 +14,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
+    /// <summary>The newest copy that <see cref="Best"/> has passed over for this one, because it is not whole.</summary>
+    public SavedCopy? Newer { get; private init; }
+
     /// <summary>Stands in for a lost volume that has no copy.</summary>
     public static SavedCopy Empty { get; } = new("", default, IsWhole: true, static _ =>
     [
@@ -22,8 +25,12 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     ]);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
-    public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at) =>
-        copies.Where(copy => copy.Time <= at).MaxBy(static copy => (copy.IsWhole, copy.Time));
+    public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at)
+    {
+        SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(static copy => (copy.Time, copy.IsWhole))];
+        return Array.Find(past, static copy => copy.IsWhole) is { } whole && !past[0].IsWhole
+            ? whole with { Newer = past[0] } : past.FirstOrDefault();
+    }
 
     public static string AgeOf(DateTimeOffset at, DateTimeOffset now) => (now - at) switch
     {
@@ -35,13 +42,18 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
 
     public string Describe(DateTimeOffset now) =>
         $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {AgeOf(Time, now)} ago{(IsWhole ? "" : " (incomplete, or not of one moment)")}";
+
+    /// <summary>A sentence to append, which offers the <see cref="Newer"/> copy; empty if there is none.</summary>
+    public string OfferNewer(string claim, DateTimeOffset now) => Newer is null ? ""
+        : $". There is also a copy of {Newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that";
 }
 
 /// <summary>Finds the copies of volumes on this server. It reads each file once. Thread-safe.</summary>
 internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
 {
     private readonly Lock _lock = new();
-    private Dictionary<string, SavedCopy[]> _known = [];
+    private Dictionary<string, SavedCopy[]> _backups = [];
+    private Dictionary<BlobId, Snapshot?> _snapshots = [];
 
     public IEnumerable<SavedCopy> Of(string volume) => List().Where(copy => copy.Volume == volume);
 
@@ -49,32 +61,39 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
     {
         lock (_lock)
         {
-            Dictionary<string, SavedCopy[]> found = [];
+            Dictionary<string, SavedCopy[]> backups = [];
             foreach (FileInfo backup in ClusterBackup.List(layout.Backups))
             {
                 string key = $"{backup.FullName} {backup.LastWriteTimeUtc.Ticks}";
-                found[key] = _known.GetValueOrDefault(key) ?? [.. InBackup(backup)];
+                backups[key] = _backups.GetValueOrDefault(key) ?? [.. InBackup(backup)];
             }
 
+            Dictionary<BlobId, Snapshot?> snapshots = [];
+            List<SavedCopy> between = [];
             foreach ((string folder, string phrase) in VolumeRepository.List(layout))
             {
                 using Repository repository = new(folder, phrase);
                 foreach (BlobId id in repository.List(Repository.Snapshots))
                 {
-                    found[$"{id}"] = _known.GetValueOrDefault($"{id}") ?? InSnapshot(repository, phrase, id);
+                    snapshots[id] = _snapshots.TryGetValue(id, out Snapshot? known) ? known : Snapshot.Read(repository, id);
+                    if (snapshots[id] is { } s && s.IsBetweenBackups())
+                    {
+                        between.Add(new(s.Volume, s.Time, s.IsWhole(), scratch => ReadSnapshot(folder, phrase, s.Tree, scratch)));
+                    }
                 }
             }
 
-            _known = found;
-            return [.. found.Values.SelectMany(static copies => copies)];
+            (_backups, _snapshots) = (backups, snapshots);
+            ILookup<string, Snapshot> byVolume = snapshots.Values.OfType<Snapshot>().ToLookup(static s => s.Volume);
+            return [.. backups.Values.SelectMany(static copies => copies).Select(copy => Dated(copy, byVolume[copy.Volume])), .. between];
         }
     }
 
-    private static SavedCopy[] InSnapshot(Repository repository, string phrase, BlobId id)
+    /// <summary>A long backup reads a volume hours after its own beginning. The volume's snapshot has that time.</summary>
+    private static SavedCopy Dated(SavedCopy copy, IEnumerable<Snapshot> ofVolume)
     {
-        string folder = repository.Folder;
-        return Snapshot.Read(repository, id) is { } found && found.IsBetweenBackups()
-            ? [new(found.Volume, found.Time, found.IsWhole(), scratch => ReadSnapshot(folder, phrase, found.Tree, scratch))] : [];
+        string tag = SnapshotTags.BackupName + Path.GetFileName(copy.Backup);
+        return copy with { Time = ofVolume.Where(s => s.Tags.Contains(tag)).Select(static s => s.Time).Append(copy.Time).Max() };
     }
 
     private static IEnumerable<TreeEntry> ReadSnapshot(string folder, string phrase, BlobId tree, string scratch)

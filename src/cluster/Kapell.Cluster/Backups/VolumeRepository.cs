@@ -57,15 +57,30 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         ? packs.EnumerateFiles("*", SearchOption.AllDirectories).Sum(static pack => pack.Length) : 0;
 
     /// <summary>Deletes what no backup needs any more, and the expired snapshots between backups.</summary>
-    /// <param name="copiesSince">Lets the hourly snapshots from before this time expire early.</param>
-    public static void Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping, DateTimeOffset copiesSince = default)
+    /// <param name="copiesSince">If room is short: the time of the oldest hourly snapshot that may stay.</param>
+    /// <returns>False if restic's lock has prevented that in a repository.</returns>
+    public static bool Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping, DateTimeOffset? copiesSince = null)
     {
         DateTimeOffset usual = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
+        bool isDone = true;
         foreach ((_, string phrase) in List(layout))
         {
             using VolumeRepository repository = new(layout, phrase, time, stopping);
-            repository.Expire(copiesSince > usual ? copiesSince : usual, existing: []);
+            isDone &= repository.Expire(copiesSince > usual ? copiesSince.Value : usual, existing: [], isShort: copiesSince is not null);
         }
+
+        return isDone;
+    }
+
+    /// <summary>The times from which hourly snapshots may stay, to be tried in turn until there is room.</summary>
+    public static IEnumerable<DateTimeOffset> ShorterRetentions(TimeSpan keep, DateTimeOffset now)
+    {
+        for (; keep >= SnapshotTags.Span; keep /= 2)
+        {
+            yield return now - keep;
+        }
+
+        yield return DateTimeOffset.MaxValue;
     }
 
     /// <summary>Begins a copy that builds on the last one of each volume.</summary>
@@ -97,12 +112,14 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
 
     /// <param name="copiesSince">The time of the oldest hourly snapshot that may stay.</param>
     /// <param name="existing">Volumes whose last snapshots stay although no backup has them.</param>
-    public void Expire(DateTimeOffset copiesSince, IEnumerable<string> existing)
+    /// <param name="isShort">See <see cref="SnapshotTags.Expired"/>.</param>
+    /// <returns>False if restic uses the repository, so that nothing is deleted.</returns>
+    public bool Expire(DateTimeOffset copiesSince, IEnumerable<string> existing, bool isShort)
     {
         RepositoryWriter writer = Open();
         if (writer.IsInUse(time.GetUtcNow()))
         {
-            return;
+            return false;
         }
 
         // A backup may have been renamed, so its links count. One that cannot be read may be mended, so its name counts.
@@ -114,7 +131,8 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         List<Snapshot> snapshots = writer.ReadSnapshots();
         Snapshot[] orphans = [.. snapshots
             .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
-        Snapshot[] expired = [.. orphans, .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes)];
+        Snapshot[] expired = [.. orphans,
+            .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes, isShort)];
         Array.ForEach(expired, writer.Forget);
         BlobId[] trees = [.. snapshots.Except(expired).Select(static s => s.Tree).Union(links.Select(static link => link.Tree))];
         if (trees.Length == 0)
@@ -125,6 +143,8 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         {
             writer.Prune(trees, stopping);
         }
+
+        return true;
     }
 
     private BlobId? LastTreeOf(string volume)

@@ -8,8 +8,8 @@ namespace Kapell.Cluster.Restic;
 /// so damage on the server does not spread.
 /// </summary>
 /// <param name="prefix">The repository's folder in the bucket, with the last slash.</param>
-/// <param name="objects">The names of the bucket's objects.</param>
-internal sealed class RepositoryMirror(Repository repository, IBucket bucket, string prefix, IEnumerable<string> objects)
+/// <param name="objects">The bucket's listing.</param>
+internal sealed class RepositoryMirror(Repository repository, IBucket bucket, string prefix, IEnumerable<(string Name, long Bytes)> objects)
 {
     private const int RoundsMax = 5;
     private const string Config = "config";
@@ -17,7 +17,8 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
     /// <summary>Each kind of file needs the later ones.</summary>
     private static readonly string[] Kinds = [Repository.Snapshots, Repository.Indexes, Repository.Packs, Repository.Keys];
 
-    private readonly HashSet<string> _there = [.. objects.Where(name => name.StartsWith(prefix, StringComparison.Ordinal))];
+    private readonly Dictionary<string, long> _there =
+        objects.Where(o => o.Name.StartsWith(prefix, StringComparison.Ordinal)).ToDictionary();
 
     /// <summary>The packs that were not uploaded, because a damaged one would hide the blobs that replace it.</summary>
     public HashSet<BlobId> DamagedPacks { get; } = [];
@@ -56,11 +57,11 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
         await DownloadAsync(Repository.Packs, stopping);
     }
 
-    public bool Has(Snapshot snapshot) => _there.Contains(NameOf(repository.PathOf(Repository.Snapshots, snapshot.Id)));
+    public bool Has(Snapshot snapshot) => _there.ContainsKey(NameOf(repository.PathOf(Repository.Snapshots, snapshot.Id)));
 
     public async Task DownloadAsync(string kind, CancellationToken stopping)
     {
-        foreach (string name in _there)
+        foreach (string name in _there.Keys)
         {
             string[] parts = name[prefix.Length..].Split('/');
             if (parts[0] == kind && BlobId.Parse(parts[^1]) is { } id)
@@ -83,8 +84,8 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
         try
         {
             string config = Path.Combine(repository.Folder, Config);
-            await (_there.Contains(NameOf(config)) || !File.Exists(config) ? Task.CompletedTask : PutAsync(config, stopping));
-            foreach (string path in Enumerable.Reverse(files).Where(path => !_there.Contains(NameOf(path))))
+            await (File.Exists(config) && IsLacked(config) ? PutAsync(config, stopping) : Task.CompletedTask);
+            foreach (string path in Enumerable.Reverse(files).Where(IsLacked))
             {
                 await (IsDamagedPack(path) ? Task.CompletedTask : PutAsync(path, stopping));
             }
@@ -96,6 +97,9 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
 
         return Array.TrueForAll(files, File.Exists);
     }
+
+    /// <summary>True also if the bucket's copy is cut short.</summary>
+    private bool IsLacked(string path) => _there.GetValueOrDefault(NameOf(path), -1) < new FileInfo(path).Length;
 
     private bool IsDamagedPack(string path)
     {
@@ -115,7 +119,7 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
     {
         await using FileStream source = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         await bucket.PutAsync(NameOf(path), source, source.Length, stopping);
-        _there.Add(NameOf(path));
+        _there[NameOf(path)] = source.Length;
     }
 
     private async Task DeleteAsync(string path, CancellationToken stopping)

@@ -7,7 +7,6 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
-using Kapell.Cluster.Volumes;
 using Kapell.Etcd.Files.Snapshots;
 using Kapell.Hosting.Decisions;
 using Kapell.Lifecycle;
@@ -27,6 +26,9 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
     /// <summary>Marks a PersistentVolume whose files are on their way, with the time of their copy.</summary>
     private const string Awaited = "kapell.io/restoring";
 
+    /// <summary>Marks a PersistentVolume that the copies leave out. Its last one may be from when it was empty.</summary>
+    private const string LeftOut = "kapell.io/not-copied-since";
+
     /// <summary>True while this replica has files to send.</summary>
     public bool HasFiles => Directory.Exists(Folder);
 
@@ -34,18 +36,43 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
 
     public static bool IsAwaited(KubeObject volume) => volume.Annotations.ContainsKey(Awaited);
 
+    /// <summary>Lists the local-path volumes that are bound or retained.</summary>
+    public static async Task<Dictionary<LocalClaim, KubeObject>> ListAsync(KubeClient client, CancellationToken stopping) =>
+        (from volume in (await client.ListAsync(Resources.PersistentVolumes, "", stopping)).Items
+         where volume.Status.Text("phase") == "Bound" || volume.Spec.Text("persistentVolumeReclaimPolicy") == "Retain"
+         let claim = LocalClaims.Of(volume)
+         where claim?.IsProvisioned == true
+         select (claim!, volume)).ToDictionary();
+
+    /// <summary>Notes in the store whether a volume is left out, so that a restore takes its old copy only on request.</summary>
+    public static async Task NoteAsync(KubeClient client, KubeObject volume, DateTimeOffset? leftOutSince, CancellationToken stopping)
+    {
+        if (volume.Annotations.ContainsKey(LeftOut) != leftOutSince.HasValue)
+        {
+            await AnnotateAsync(client, volume, new() { [LeftOut] = leftOutSince is { } since ? KubeTime.Format(since) : null }, stopping);
+        }
+    }
+
+    /// <summary>Ends a volume's wait, once its node has its folder.</summary>
+    public static Task ArriveAsync(KubeClient client, KubeObject volume, DateTimeOffset now, CancellationToken stopping) =>
+        AnnotateAsync(client, volume, new() { [Awaited] = null, [NodeClaims.SinceAnnotation] = KubeTime.Format(now) }, stopping);
+
     /// <summary>Downloads each volume's best snapshot up to a time. Each replica, also of earlier restores, has a repository.</summary>
     /// <param name="store">The file with the snapshot of the store, in which the volumes get their mark.</param>
+    /// <param name="backup">The name of the store's backup. The copies of its cluster come before those of a trial restore.</param>
     /// <returns>A line for each claim.</returns>
-    public async Task<List<string>> DownloadAsync(IBucket bucket, string store, DateTimeOffset at, CancellationToken stopping)
+    public async Task<List<string>> DownloadAsync(
+        IBucket bucket, string store, string backup, DateTimeOffset at, CancellationToken stopping)
     {
         string ending = BackupCopies.PrefixOf("", VolumeRepository.NameOf(phrase));
-        string[] names = [.. (await bucket.ListAsync(stopping)).Select(static copy => copy.Name)];
+        IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
         using Repository repository = new(Folder, phrase);
-        RepositoryMirror[] mirrors = [.. names.Select(static name => name[..(name.IndexOf('/') + 1)]).Distinct()
+        Dictionary<string, RepositoryMirror> mirrors = objects.Select(static o => o.Name[..(o.Name.IndexOf('/') + 1)]).Distinct()
             .Where(prefix => prefix.EndsWith(ending, StringComparison.Ordinal))
-            .Select(prefix => new RepositoryMirror(repository, bucket, prefix, names))];
-        foreach (RepositoryMirror mirror in mirrors)
+            .ToDictionary(prefix => prefix[..^ending.Length], prefix => new RepositoryMirror(repository, bucket, prefix, objects));
+        RepositoryMirror[] own = [.. mirrors.Where(m => backup.StartsWith(TenantSettings.SharedPartOf(m.Key), StringComparison.Ordinal))
+            .Select(static m => m.Value)];
+        foreach (RepositoryMirror mirror in mirrors.Values)
         {
             await mirror.DownloadAsync(Repository.Snapshots, stopping);
         }
@@ -54,13 +81,14 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
         List<string> lines = [];
         foreach (LocalClaim claim in BackupReplay.Claims(store).Where(static claim => claim.IsProvisioned))
         {
-            Snapshot? best = all.Where(s => s.Volume == claim.Volume && s.Time <= at).MaxBy(static s => (s.IsWhole(), s.Time));
+            Snapshot? best = all.Where(s => s.Volume == claim.Volume && s.Time <= at)
+                .MaxBy(s => (own.Any(mirror => mirror.Has(s)), s.IsWhole(), s.Time));
             chosen.AddRange(best is null ? [] : [best]);
             lines.Add(VisibleText.Line(best is null ? $"the bucket has no files of {claim}"
                 : $"{claim} is as of {KubeTime.Format(best.Time)}{(best.IsWhole() ? "" : " (incomplete, or not of one moment)")}"));
         }
 
-        foreach (RepositoryMirror mirror in mirrors.Where(mirror => chosen.Exists(mirror.Has)))
+        foreach (RepositoryMirror mirror in mirrors.Values.Where(mirror => chosen.Exists(mirror.Has)))
         {
             await mirror.DownloadAsync(Repository.Packs, stopping);
         }
@@ -76,14 +104,19 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
     public async Task SendAsync(KubeClient client, CancellationToken stopping)
     {
         List<string> faults = [];
-        foreach ((LocalClaim claim, KubeObject volume) in (await ClaimGroup.ListAsync(client, stopping)).Where(v => IsAwaited(v.Value)))
+        foreach ((LocalClaim claim, KubeObject volume) in (await ListAsync(client, stopping)).Where(static v => IsAwaited(v.Value)))
         {
+            if (volume.Annotations.ContainsKey(LeftOut))
+            {
+                faults.Add(VisibleText.Line($"{claim} was left out of the copies, and its last is of {volume.Annotations[Awaited]}; "
+                    + $"kubectl annotate pv {volume.Name} {LeftOut}- takes that"));
+                continue;
+            }
+
             try
             {
                 await SendAsync(claim, new NodeVolumes(client, layout, time), stopping);
-                JsonObject marks = new() { [Awaited] = null, [NodeClaims.SinceAnnotation] = KubeTime.Format(time.GetUtcNow()) };
-                JsonObject patch = new() { ["metadata"] = new JsonObject { ["annotations"] = marks } };
-                await client.MergeAsync(Resources.PersistentVolumes, volume.Key, patch, stopping);
+                await ArriveAsync(client, volume, time.GetUtcNow(), stopping);
             }
             catch (Exception e) when (e is InvalidDataException || Polling.IsTransient(e, stopping))
             {
@@ -98,6 +131,10 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
 
         FolderTree.Delete(Folder);
     }
+
+    private static async Task AnnotateAsync(KubeClient client, KubeObject volume, JsonObject marks, CancellationToken stopping) =>
+        await client.MergeAsync(Resources.PersistentVolumes, volume.Key,
+            new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = marks } }, stopping);
 
     private static void Mark(string file, List<Snapshot> chosen)
     {

@@ -4,7 +4,6 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
-using Kapell.Cluster.Volumes;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
@@ -23,12 +22,9 @@ internal sealed class TenantCopies(
     ClusterLayout layout, string name, TimeSpan every, long bytesMax, Func<IBucket> openBucket, TimeProvider time)
 {
     private static readonly TimeSpan FirstRetry = TimeSpan.FromMinutes(1), MeasureMax = TimeSpan.FromMinutes(5);
-
-    /// <summary>The retentions that are tried until the repository fits.</summary>
-    private static readonly TimeSpan[] Retentions = [BackupSettings.Usual.Keep, TimeSpan.FromDays(3), TimeSpan.FromDays(1), TimeSpan.Zero];
-
     private readonly Dictionary<string, Attempt> _attempts = [];
     private readonly Dictionary<string, long> _sizes = [];
+    private readonly HashSet<string> _tooLarge = [];
     private long? _expired;
     private bool _isUploaded;
 
@@ -39,12 +35,16 @@ internal sealed class TenantCopies(
     public async Task RunRoundAsync(KubeClient client, IReadOnlyList<string> stoppingNodes, CancellationToken stopping)
     {
         string phrase = BackupPhrase.Ensure(layout);
-        Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
-        Dictionary<LocalClaim, CopyPeriod?> wanted = await ChooseAsync(volumes, client, stopping);
+        Dictionary<LocalClaim, KubeObject> volumes = await RestoredVolumes.ListAsync(client, stopping);
+        Dictionary<string, CopyPeriod> periods = volumes.Count == 0 ? [] : await CopyPeriod.ListAsync(client, stopping);
+        LocalClaim[] unwanted = [.. volumes.Keys.Where(claim => periods.GetValueOrDefault(claim.Name)?.IsNever == true)];
+        Dictionary<LocalClaim, CopyPeriod?> wanted = (await ChooseAsync(volumes, client, stopping)).Except(unwanted)
+            .ToDictionary(static claim => claim, claim => periods.GetValueOrDefault(claim.Name));
         foreach (string gone in _attempts.Keys.Except(wanted.Keys.Select(static claim => claim.Volume)).ToArray())
         {
             _attempts.Remove(gone);
             _sizes.Remove(gone);
+            _tooLarge.Remove(gone);
         }
 
         NoteEarlierCopies(wanted.Keys, phrase);
@@ -54,10 +54,20 @@ internal sealed class TenantCopies(
             await Task.Run(() => CopyAsync(due, [.. wanted.Keys], client, phrase, stopping), stopping);
         }
 
-        await UploadAsync(phrase, stopping);
-        if (Directory.Exists(Folder) && (IsExpiryDue || (due.Length > 0 && VolumeRepository.BytesIn(Folder) > bytesMax)))
+        // The expiry comes first, because a bucket that is down must not fill the store's disk.
+        if (stoppingNodes.Count == 0 && Directory.Exists(Folder) && (IsExpiryDue || (due.Length > 0 && IsTooLarge)))
         {
-            await Task.Run(() => Expire([.. volumes.Keys.Select(static claim => claim.Volume)], phrase, stopping), stopping);
+            await Task.Run(() => Expire([.. volumes.Keys.Except(unwanted).Select(static c => c.Volume)], phrase, stopping), stopping);
+        }
+
+        await UploadAsync(phrase, stopping);
+        foreach ((LocalClaim claim, KubeObject volume) in volumes.Where(static v => !RestoredVolumes.IsAwaited(v.Value)))
+        {
+            bool isLeftOut = unwanted.Contains(claim) || _tooLarge.Contains(claim.Volume);
+            if (isLeftOut || (due.Contains(claim) && _attempts[claim.Volume].Failures == 0))
+            {
+                await RestoredVolumes.NoteAsync(client, volume, isLeftOut ? time.GetUtcNow() : null, stopping);
+            }
         }
 
         // One failure is usual while the nodes start.
@@ -72,20 +82,40 @@ internal sealed class TenantCopies(
 
     private bool IsExpiryDue => _expired is not { } last || time.GetElapsedTime(last) >= SnapshotTags.Span;
 
+    private bool IsTooLarge => VolumeRepository.BytesIn(Folder) > bytesMax;
+
     /// <summary>Leaves out the volumes that have no files yet, and those of the nodes that a fork simulates.</summary>
-    private static async Task<Dictionary<LocalClaim, CopyPeriod?>> ChooseAsync(
-        Dictionary<LocalClaim, KubeObject> volumes, KubeClient client, CancellationToken stopping)
+    private async Task<LocalClaim[]> ChooseAsync(Dictionary<LocalClaim, KubeObject> volumes, KubeClient client, CancellationToken stopping)
     {
-        LocalClaim[] claims = [.. volumes.Keys.Where(claim => claim.IsProvisioned && !RestoredVolumes.IsAwaited(volumes[claim]))];
-        if (claims.Length == 0)
+        if (volumes.Count == 0)
         {
             return [];
         }
 
-        Dictionary<string, CopyPeriod> periods = await CopyPeriod.ListAsync(client, stopping);
         KubeList simulated = await client.ListAsync(Resources.Nodes, "", new() { LabelSelector = TenantSeed.CopyLabel }, stopping);
-        return claims.Where(c => periods.GetValueOrDefault(c.Name)?.IsNever != true && simulated.Items.All(node => node.Name != c.Node))
-            .ToDictionary(static claim => claim, claim => periods.GetValueOrDefault(claim.Name));
+        LocalClaim[] real = [.. volumes.Keys.Where(claim => simulated.Items.All(node => node.Name != claim.Node))];
+        foreach (LocalClaim claim in real.Where(claim => RestoredVolumes.IsAwaited(volumes[claim])))
+        {
+            // The mark can outlive its download, as in a restore to a moment before the files had arrived.
+            if (await HasFolderAsync(claim, client, stopping))
+            {
+                await RestoredVolumes.ArriveAsync(client, volumes[claim], time.GetUtcNow(), stopping);
+            }
+        }
+
+        return Array.FindAll(real, claim => !RestoredVolumes.IsAwaited(volumes[claim]));
+    }
+
+    private async Task<bool> HasFolderAsync(LocalClaim claim, KubeClient client, CancellationToken stopping)
+    {
+        try
+        {
+            return await new NodeVolumes(client, layout, time).LookAsync(claim, stopping) != VolumeContent.Missing;
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return false; // The node has not returned yet. The next round asks again.
+        }
     }
 
     /// <summary>Takes the age of a claim's last copy from the repository, as after a start.</summary>
@@ -154,12 +184,14 @@ internal sealed class TenantCopies(
         foreach (LocalClaim claim in wanted.OrderBy(claim => _sizes.GetValueOrDefault(claim.Volume)))
         {
             sum += _sizes.GetValueOrDefault(claim.Volume);
+            _tooLarge.Remove(claim.Volume);
             if (silent.TryGetValue(claim.Node, out string? why))
             {
                 refused[claim] = VisibleText.Line($"{claim} is not copied: {why}");
             }
             else if (sum > bytesMax)
             {
+                _tooLarge.UnionWith(due.Contains(claim) ? [claim.Volume] : []);
                 refused[claim] = VisibleText.Line($"{claim} is not copied for lack of room; raise spec.storageMax to {gibibytesNeeded}Gi, "
                     + $"or annotate the claim with {CopyPeriod.Annotation}={CopyPeriod.Never}");
             }
@@ -177,7 +209,7 @@ internal sealed class TenantCopies(
 
         using IBucket bucket = openBucket();
         using Repository repository = new(Folder, phrase);
-        IEnumerable<string> there = (await bucket.ListAsync(stopping)).Select(static copy => copy.Name);
+        IReadOnlyList<(string Name, long Bytes)> there = await bucket.ListAsync(stopping);
         RepositoryMirror mirror = new(repository, bucket, BackupCopies.PrefixOf(name, VolumeRepository.NameOf(phrase)), there);
         await mirror.UploadAsync(keptSince: DateTimeOffset.MaxValue, stopping);
         if (mirror.DamagedPacks.Count > 0)
@@ -194,14 +226,17 @@ internal sealed class TenantCopies(
     private void Expire(string[] existing, string phrase, CancellationToken stopping)
     {
         (_expired, _isUploaded) = (time.GetTimestamp(), false);
-        foreach (TimeSpan retention in Retentions)
+        void ExpireBefore(DateTimeOffset since, bool isShort)
         {
             using VolumeRepository repository = new(layout, phrase, time, stopping) { Folder = Folder };
-            repository.Expire(time.GetUtcNow() - retention, existing);
-            if (VolumeRepository.BytesIn(Folder) <= bytesMax)
-            {
-                return;
-            }
+            repository.Expire(since, existing, isShort);
+        }
+
+        TimeSpan keep = BackupSettings.Usual.Keep;
+        ExpireBefore(time.GetUtcNow() - keep, isShort: false);
+        foreach (DateTimeOffset since in VolumeRepository.ShorterRetentions(keep, time.GetUtcNow()).TakeWhile(_ => IsTooLarge))
+        {
+            ExpireBefore(since, isShort: true);
         }
     }
 

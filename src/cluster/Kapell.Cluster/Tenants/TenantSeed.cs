@@ -179,7 +179,8 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
     {
         try
         {
-            (await volumes.DownloadAsync(bucket, store, at, stopping)).ForEach(output.WriteLine);
+            string backup = new Uri(From.Text("backup")).Segments[^1];
+            (await volumes.DownloadAsync(bucket, store, backup, at, stopping)).ForEach(output.WriteLine);
         }
         catch (IOException e)
         {

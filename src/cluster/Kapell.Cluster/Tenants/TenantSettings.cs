@@ -54,6 +54,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>The beginning of the names of this replica's objects in a bucket.</summary>
     public string NameInBucket => $"{Spec.Text("volume")}-{Replica}";
 
+    /// <summary>The part of a <see cref="NameInBucket"/> that all replicas of a cluster have in common.</summary>
+    public static string SharedPartOf(string nameInBucket) => nameInBucket[..(nameInBucket.LastIndexOf('-') + 1)];
+
     /// <summary>The store's limit. Caches and controllers hold each object again, and backups need room beside the store.</summary>
     public long QuotaBytes => Sizing.QuotaOf(Spec);
 

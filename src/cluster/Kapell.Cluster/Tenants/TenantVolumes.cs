@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Machinery;
@@ -60,7 +61,8 @@ internal sealed class TenantVolumes(TenantSettings settings, ServerRole role, Te
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            throw new UpException($"the volumes were not copied within {LastCopyMax.TotalSeconds} s", "wake the cluster");
+            throw new UpException($"the volumes were not copied within {LastCopyMax.TotalSeconds} s",
+                $"wake the cluster, and give its claims a short period with {CopyPeriod.Annotation}");
         }
     }
 

@@ -16,7 +16,7 @@ namespace Kapell.Cluster.Volumes;
 internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClient<KubeClient> api, BackupKeeper backups, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(2), MakeRoomEvery = TimeSpan.FromMinutes(5);
 
     /// <summary>The claims that each server of this process finds exposed for too long.</summary>
     private static readonly ConcurrentDictionary<string, string[]> Exposed = Observed();
@@ -113,12 +113,20 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClien
             backups.HastenBackup();
         }
 
-        if (time.GetElapsedTime(_expired) >= SnapshotTags.Span)
+        if (time.GetElapsedTime(_expired) >= (IsDiskShort() ? MakeRoomEvery : SnapshotTags.Span))
         {
             _expired = time.GetTimestamp();
             VolumeRepository.Expire(layout, time, stopping);
+            IEnumerable<DateTimeOffset> shorter = VolumeRepository.ShorterRetentions(BackupSettings.Of(layout).Keep, time.GetUtcNow());
+            foreach (DateTimeOffset since in shorter.TakeWhile(_ => IsDiskShort()))
+            {
+                VolumeRepository.Expire(layout, time, stopping, since);
+            }
         }
     }
+
+    /// <summary>True below a fifth of free space. Below 15%, a node takes no new pods.</summary>
+    private bool IsDiskShort() => new DriveInfo(layout.Backups) is var disk && disk.AvailableFreeSpace < disk.TotalSize / 5;
 
     private async Task ReportAsync(ClaimReport[] claims, KubeClient client, CancellationToken stopping)
     {

@@ -7,6 +7,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
 using Kapell.Core.Pods;
+using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -18,7 +19,7 @@ namespace Kapell.Cluster.Volumes;
 /// <param name="Copies">The copy that stands in for each claim of a lost node.</param>
 internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, SavedCopy> Copies)
 {
-    /// <summary>The bytes that the target gets from living nodes.</summary>
+    /// <summary>The bytes that the target gets. A copy's are unknown, so its claim's size stands for them.</summary>
     public long Bytes { get; init; }
 
     public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
@@ -27,7 +28,8 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             null when claim.Node == Target => $"{claim.Name} stays on {Target}",
             null => $"{claim.Name} goes from {claim.Node} to {Target}",
             var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
-            var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost",
+            var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
+                + copy.OfferNewer(claim.Name, now),
         }));
 }
 
@@ -74,7 +76,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
         }
 
-        long bytes = 0;
+        long bytes = 0, guessed = 0;
         foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
         {
             if (!claim.IsProvisioned)
@@ -85,6 +87,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             if (await IsLostAsync(claim, stopping))
             {
                 copies[claim] = await FindCopyAsync(claim, stopping);
+                guessed += VolumeMatch.SizeOf(volumes[claim].Spec.Get("capacity")).Value;
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
             {
@@ -97,7 +100,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
-        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes };
+        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes + guessed };
         _planned.Add(move);
         return move;
     }

@@ -65,10 +65,17 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
             await RetireOldCopyAsync(_volumes.Get(key), cancellation);
             await DeleteAsync(_volumes.Get(key), cancellation);
         }
-        else if (_claims.Get(key) is { IsDeleting: false } claim
-            && claim.Annotations.GetValueOrDefault(VolumeAnnotations.Provisioner) == Provisioner)
+        else if (_claims.Get(key) is { IsDeleting: false } claim)
         {
-            await (claim.Spec.Text("volumeName").Length == 0 ? MakeAsync(claim, cancellation) : GrowAsync(claim, cancellation));
+            // A restored claim names its volume from the start, and so never gets the annotation.
+            if (claim.Spec.Text("volumeName").Length > 0)
+            {
+                await GrowAsync(claim, cancellation);
+            }
+            else if (claim.Annotations.GetValueOrDefault(VolumeAnnotations.Provisioner) == Provisioner)
+            {
+                await MakeAsync(claim, cancellation);
+            }
         }
 
         return ReconcileResult.Done;

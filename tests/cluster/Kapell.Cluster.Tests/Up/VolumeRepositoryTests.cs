@@ -203,6 +203,8 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         Assert.Contains("damaged on this server", (await Assert.ThrowsAsync<UpException>(() => copies.CopyNewestAsync("one", None))).Why);
         await SaveAsync();
         Assert.Equal(5, await UploadAsync());
+        objects[objects.MaxBy(static o => o.Value.Length).Key] = [];
+        Assert.Equal(5, await UploadAsync());
         foreach ((string name, byte[] content) in objects)
         {
             _folder.Write("bucket/" + name, "");
@@ -234,6 +236,11 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         }
 
         Assert.Equal((5, 10), await SweepAsync(long.MaxValue)); // The fifth has the objects of 20 hours ago.
+        string restics = Path.Combine(Directory.CreateDirectory(Path.Combine(Folder, "locks")).FullName, new string('a', 64));
+        File.WriteAllText(restics, "");
+        File.SetLastWriteTimeUtc(restics, _clock.GetUtcNow().UtcDateTime);
+        Assert.Equal((5, 10), await SweepAsync(7 * MiB));
+        File.Delete(restics);
         Assert.Equal((3, 6), await SweepAsync(7 * MiB));
         Assert.Equal((2, 4), await SweepAsync(MiB));
         await GeneratedTree.AssertSameAsync(Volume, Restore(ClusterBackup.List(Layout.Backups)[0].FullName));
@@ -250,7 +257,40 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         Snapshot[] expired = [At("a", 65, SnapshotTags.Unfrozen), At("a", 80), At("a", 2000), At("dead", 5100), At("deleted", 5000)];
 
         HashSet<string> inBackups = ["a", "dead"];
-        Assert.Equal(expired.ToHashSet(), SnapshotTags.Expired([.. kept, .. expired], now, now.AddDays(-1), inBackups).ToHashSet());
+        Assert.Equal(expired.ToHashSet(),
+            SnapshotTags.Expired([.. kept, .. expired], now, now.AddDays(-1), inBackups, isShort: false).ToHashSet());
+
+        // Without room, only the last copies stay, also of a volume that no backup has yet.
+        Snapshot[] last = [At("new", 3), At("dead", 4000, SnapshotTags.Incomplete)];
+        Assert.Equal([kept[2], kept[3], kept[4]],
+            SnapshotTags.Expired([.. kept, .. last], now, DateTimeOffset.MaxValue, inBackups, isShort: true));
+    }
+
+    [Fact]
+    public async Task A_volume_that_a_long_backup_reads_late_has_that_time()
+    {
+        await _server.StartAsync();
+        Write("table", MiB);
+        string backup = await SaveAsync();
+        using (VolumeRepository repository = new(Layout, BackupPhrase.Ensure(Layout), _clock, None))
+        {
+            _clock.Jump(TimeSpan.FromHours(2));
+            BlobId tree = ClusterBackup.ReadLinks(backup, BackupPhrase.Ensure(Layout))["pvc-a"].Tree;
+            repository.AddSnapshot(tree, "pvc-a", "one", [], Path.GetFileName(backup));
+        }
+
+        Assert.Null(SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), _clock.GetUtcNow().AddHours(-1)));
+    }
+
+    [Fact]
+    public void A_whole_copy_wins_but_names_the_newer_one()
+    {
+        DateTimeOffset now = _clock.GetUtcNow();
+        SavedCopy At(int daysAgo, bool isWhole) => SavedCopy.Empty with { Time = now.AddDays(-daysAgo), IsWhole = isWhole };
+        SavedCopy best = SavedCopy.Best([At(90, isWhole: true), At(3, isWhole: false), At(5, isWhole: false)], now)!;
+
+        Assert.Contains("90 days ago", best.Describe(now), StringComparison.Ordinal);
+        Assert.Matches("3 days ago .* restore a/b --accept-damage", best.OfferNewer("a/b", now));
     }
 
     [Fact]
