@@ -219,7 +219,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         copy = AcceptsDamage ? copy.Newer ?? copy : copy;
         ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
         bool replaces = newName.Length == 0;
-        ClaimGroup group = await rewind.CheckAsync(claim, stopsPods: replaces, stopping);
+        ClaimGroup group = await rewind.CheckAsync(claim, copy, stopsPods: replaces, stopping);
         string target = replaces ? name : $"{group.Namespace}/{newName}";
         output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}" + (!replaces ? ""
             : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")

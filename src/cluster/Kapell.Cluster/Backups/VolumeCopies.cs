@@ -14,6 +14,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
+    /// <summary>See <see cref="SnapshotReader.Measure"/>. Gives 0 for a copy that is in no repository.</summary>
+    public Func<CancellationToken, long> Measure { get; init; } = static _ => 0;
+
     /// <summary>The newest copy that <see cref="Best"/> has passed over for this one, because it is not whole.</summary>
     public SavedCopy? Newer { get; private init; }
 
@@ -69,32 +72,44 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
             }
 
             Dictionary<BlobId, Snapshot?> snapshots = [];
-            List<SavedCopy> between = [];
+            List<(Snapshot Snapshot, SavedCopy Copy)> shared = [];
             foreach ((string folder, string phrase) in VolumeRepository.List(layout))
             {
                 using Repository repository = new(folder, phrase);
                 foreach (BlobId id in repository.List(Repository.Snapshots))
                 {
                     snapshots[id] = _snapshots.TryGetValue(id, out Snapshot? known) ? known : Snapshot.Read(repository, id);
-                    if (snapshots[id] is { } s && s.IsBetweenBackups())
+                    if (snapshots[id] is { } snapshot)
                     {
-                        between.Add(new(s.Volume, s.Time, s.IsWhole(), scratch => ReadSnapshot(folder, phrase, s.Tree, scratch)));
+                        shared.Add((snapshot, CopyOf(snapshot, folder, phrase)));
                     }
                 }
             }
 
             (_backups, _snapshots) = (backups, snapshots);
-            ILookup<string, Snapshot> byVolume = snapshots.Values.OfType<Snapshot>().ToLookup(static s => s.Volume);
-            return [.. backups.Values.SelectMany(static copies => copies).Select(copy => Dated(copy, byVolume[copy.Volume])), .. between];
+            ILookup<(string, string), SavedCopy> byTag = (
+                from found in shared
+                from tag in found.Snapshot.Tags
+                select (Key: (found.Copy.Volume, tag), found.Copy)).ToLookup(static pair => pair.Key, static pair => pair.Copy);
+
+            // A long backup reads a volume hours after its own beginning. The volume's snapshot has that time.
+            SavedCopy Completed(SavedCopy copy) =>
+                byTag[(copy.Volume, SnapshotTags.BackupName + Path.GetFileName(copy.Backup))].MaxBy(static own => own.Time) is { } own
+                    ? copy with { Time = own.Time > copy.Time ? own.Time : copy.Time, Measure = own.Measure } : copy;
+            return [.. backups.Values.SelectMany(static copies => copies).Select(Completed),
+                .. shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy)];
         }
     }
 
-    /// <summary>A long backup reads a volume hours after its own beginning. The volume's snapshot has that time.</summary>
-    private static SavedCopy Dated(SavedCopy copy, IEnumerable<Snapshot> ofVolume)
-    {
-        string tag = SnapshotTags.BackupName + Path.GetFileName(copy.Backup);
-        return copy with { Time = ofVolume.Where(s => s.Tags.Contains(tag)).Select(static s => s.Time).Append(copy.Time).Max() };
-    }
+    private SavedCopy CopyOf(Snapshot snapshot, string folder, string phrase) =>
+        new(snapshot.Volume, snapshot.Time, snapshot.IsWhole(), scratch => ReadSnapshot(folder, phrase, snapshot.Tree, scratch))
+        {
+            Measure = stopping =>
+            {
+                using SnapshotReader reader = new(folder, phrase, layout.DataDir);
+                return reader.Measure(snapshot.Tree, stopping);
+            },
+        };
 
     private static IEnumerable<TreeEntry> ReadSnapshot(string folder, string phrase, BlobId tree, string scratch)
     {

@@ -94,6 +94,10 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
             writer.Scrub(pack => (long)(pack.First % ScrubParts) == part, stopping);
         }
 
+        // A node takes no new pods below 15% of free space. A copy must not cause that.
+        DriveInfo disk = new(Folder);
+        bool isOfNode = Directory.Exists(layout.Containerd) && new DriveInfo(layout.Containerd).TotalSize == disk.TotalSize;
+        writer.ReserveMin = isOfNode && disk.AvailableFreeSpace >= disk.TotalSize * 0.15 ? disk.TotalSize / 6 : 0;
         return writer.BeginCopy([.. volumes.Select(LastTreeOf).OfType<BlobId>()], stopping);
     }
 

@@ -30,6 +30,9 @@ internal sealed class RepositoryWriter : IDisposable
     /// <summary>The number of packs in which this writer has found damage.</summary>
     public int DamagedPacks { get; private set; }
 
+    /// <summary>Free bytes that a copy must leave in any case.</summary>
+    public long ReserveMin { get; set; }
+
     /// <summary>True while restic uses the repository. It renews its locks, and ignores those of over 30 minutes.</summary>
     public bool IsInUse(DateTimeOffset now) => _repository.List(Repository.Locks)
         .Exists(id => (now - File.GetLastWriteTimeUtc(_repository.PathOf(Repository.Locks, id))).Duration() < TimeSpan.FromMinutes(30));
@@ -40,7 +43,7 @@ internal sealed class RepositoryWriter : IDisposable
         for (HashSet<BlobId> scrubbed = []; ;)
         {
             _index.Refresh(stopping);
-            SnapshotWriter copy = new(_repository, _index);
+            SnapshotWriter copy = new(_repository, _index, ReserveMin);
             HashSet<BlobId> damaged;
             try
             {

@@ -66,6 +66,25 @@ internal sealed class SnapshotReader : IDisposable
         Explain("a file", _blobs.Finish);
     }
 
+    /// <summary>Estimates the room that a tree needs, rather too low: a run of equal blocks may be a hole, and hard links share.</summary>
+    public long Measure(BlobId tree, CancellationToken stopping)
+    {
+        using TreeCursor cursor = new(_blobs, _scratch);
+        long bytes = 0;
+        foreach (TreeNode node in cursor.Survey(tree, enters: static _ => true, stopping).Where(static node => node.LinkNumber == 0))
+        {
+            (long runs, BlobId? last) = (0, null);
+            foreach (BlobId block in cursor.Content)
+            {
+                (runs, last) = (block == last ? runs : runs + 1, block);
+            }
+
+            bytes += Math.Min(node.Length, runs * BlobWriter.BlockBytes);
+        }
+
+        return bytes;
+    }
+
     public void Dispose()
     {
         _blobs.Dispose();

@@ -26,15 +26,16 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     public Action<string>? Progress { get; init; }
 
     /// <summary>Checks that the claim's node can take files, and that its pods would come back.</summary>
-    public async Task<ClaimGroup> CheckAsync(LocalClaim claim, bool stopsPods, CancellationToken stopping)
+    public async Task<ClaimGroup> CheckAsync(LocalClaim claim, SavedCopy copy, bool stopsPods, CancellationToken stopping)
     {
         try
         {
-            // The copy's size is unknown, so the present one stands for it. With less than a tenth free, a node evicts its pods.
+            // The present size stands for a copy's that is unknown. With less than a tenth free, a node takes no pods.
             VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
-            if (usage.Bytes > 0 && usage.DiskFree - usage.Bytes < usage.DiskBytes / 10)
+            long bytes = copy.Measure(stopping) is > 0 and var known ? known : usage.Bytes;
+            if (bytes > 0 && usage.DiskFree - bytes < usage.DiskBytes / 10)
             {
-                throw new UpException($"the disk of {claim.Node} has too little room for another {usage.Bytes >> 20} MiB",
+                throw new UpException($"the disk of {claim.Node} has too little room for another {bytes >> 20} MiB",
                     "make room there, or delete the claim's files first");
             }
         }

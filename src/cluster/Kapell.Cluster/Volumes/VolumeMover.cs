@@ -7,7 +7,6 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
 using Kapell.Core.Pods;
-using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -19,7 +18,7 @@ namespace Kapell.Cluster.Volumes;
 /// <param name="Copies">The copy that stands in for each claim of a lost node.</param>
 internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, SavedCopy> Copies)
 {
-    /// <summary>The bytes that the target gets. A copy's are unknown, so its claim's size stands for them.</summary>
+    /// <summary>The bytes that the target gets.</summary>
     public long Bytes { get; init; }
 
     public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
@@ -76,7 +75,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
         }
 
-        long bytes = 0, guessed = 0;
+        long bytes = 0;
         foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
         {
             if (!claim.IsProvisioned)
@@ -87,7 +86,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             if (await IsLostAsync(claim, stopping))
             {
                 copies[claim] = await FindCopyAsync(claim, stopping);
-                guessed += VolumeMatch.SizeOf(volumes[claim].Spec.Get("capacity")).Value;
+                bytes += copies[claim].Measure(stopping);
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
             {
@@ -100,7 +99,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
-        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes + guessed };
+        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes };
         _planned.Add(move);
         return move;
     }

@@ -203,7 +203,7 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         Assert.Contains("damaged on this server", (await Assert.ThrowsAsync<UpException>(() => copies.CopyNewestAsync("one", None))).Why);
         await SaveAsync();
         Assert.Equal(5, await UploadAsync());
-        objects[objects.MaxBy(static o => o.Value.Length).Key] = [];
+        objects[objects.Keys.Single(name => Path.GetFileName(name) == Packs.MaxBy(static p => p.Length)!.Name)] = [];
         Assert.Equal(5, await UploadAsync());
         foreach ((string name, byte[] content) in objects)
         {
@@ -280,6 +280,17 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         }
 
         Assert.Null(SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), _clock.GetUtcNow().AddHours(-1)));
+    }
+
+    [Fact]
+    public async Task The_size_of_a_copy_leaves_out_its_holes()
+    {
+        await _server.StartAsync();
+        Write("table", 3 * MiB);
+        await TestProcess.RunAsync("truncate", "-s", "500M", Path.Combine(Volume, "sparse"));
+        await SaveAsync();
+
+        Assert.InRange(Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-a")).Measure(None), 3 * MiB, 6 * MiB);
     }
 
     [Fact]
