@@ -6,6 +6,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
+using Kapell.Kubelet.Runtime;
 using Kapell.Machines;
 using Kapell.Network.Proxy;
 using Kapell.Node.Images;
@@ -289,6 +290,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         for (long round = 1; ; round++)
         {
             await time.DelayAsync(DaemonWatch.Period, stopping);
+            new RuntimeReserve(_layout.Kubelet).Keep();
             if (round % RoundsPerShimCheck == 0)
             {
                 new Shims(_layout).Wake();

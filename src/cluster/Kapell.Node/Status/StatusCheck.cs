@@ -356,6 +356,10 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Continue($"  next: start that machine again; if it is lost for good, kapell remove {VisibleText.Line(status.Name)}");
         }
+        else if (pressures.Contains("DiskPressure"))
+        {
+            Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote");
+        }
 
         return status;
     }

@@ -26,6 +26,11 @@ internal sealed partial class StrayContainers(KubeletOptions options, ICgroups c
         return strays.Length > 0;
     }
 
+    /// <summary>True if no container of a pod has a process left, whatever the runtime believes.</summary>
+    public bool HaveEnded(string uid, RuntimePod runtime) => !CgroupPaths.AllFor(options.CgroupRoot, uid).SelectMany(cgroups.Children)
+        .Where(folder => runtime.Containers.Any(c => Path.GetFileName(folder).Contains(c.Id, StringComparison.Ordinal)))
+        .SelectMany(ProcessesIn).Any();
+
     /// <summary>A process of another PID namespace is listed as 0, which must not be signalled.</summary>
     private static IEnumerable<int> ProcessesIn(string folder) => Read(Path.Combine(folder, "cgroup.procs"))
         .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static line => int.Parse(line, CultureInfo.InvariantCulture))

@@ -98,6 +98,23 @@ public sealed class DownTests() : FirstLightTest(shared: null)
         Assert.DoesNotContain(await RemainsAsync(), static line => line.StartsWith("mount ", StringComparison.Ordinal));
     }
 
+    [Fact(Explicit = true)]
+    public async Task A_pod_that_has_filled_the_disk_can_be_deleted()
+    {
+        const string Small = $"{Disk}/test-small";
+        await Machine.RunAsync($"{Down} && mkdir {Small} && mount -t tmpfs -o size=500M,mode=755 tmpfs {Small}");
+        await Machine.RunAsync($"{Up} --data-dir {Small}/data");
+        Kubectl kubectl = new(Machine, $"--kubeconfig {Small}/data/kubeconfig");
+        await Machine.UntilAsync($"[ -s {Small}/data/kubelet/reserve ]");
+        await kubectl.UntilAsync("created",
+            "run filler --image=busybox --image-pull-policy=IfNotPresent -- sh -c 'while :; do cat /dev/zero >>/f; sleep 0.1; done'");
+        await Machine.UntilAsync($"[ $(df --output=avail {Small} | tail -1) = 0 ]");
+
+        await kubectl.UntilAsync("deleted", "delete pod filler --grace-period=1 --wait=false");
+        await Machine.UntilAsync($"[ $(df --output=avail {Small} | tail -1) -gt 100000 ]");
+        await Machine.RunAsync($"{Down} --data-dir {Small}/data && umount --recursive {Small}");
+    }
+
     /// <summary>The processes of the two clusters have the same command lines.</summary>
     [Fact(Explicit = true)]
     public async Task A_cluster_at_the_same_path_in_another_mount_namespace_keeps_its_pod()
