@@ -226,7 +226,7 @@ internal sealed class WorkerRole(
         {
             return await _node.RegisterAsync(own, address, stopping);
         }
-        catch (Exception e) when (e is TimeoutException or StatusException { Code: 500 })
+        catch (Exception e) when (e is TimeoutException or StatusException { Code: 500 } || UserAdmission.IsDenial(e.Message))
         {
             if (await _node.FindAsync(own, stopping) is not { } node
                 || !NodeIdentity.Remembered(Layout).Contains(node.Annotations.GetValueOrDefault(OwnNode.Machine)))
@@ -334,10 +334,10 @@ internal sealed class WorkerRole(
             Parts.ThrowIfEnded();
             string? whyNot = readiness.WhyNot(node = await _node.FindAsync(own, stopping));
 
-            // A webhook that is down keeps the kubelet from reporting. The node must stay, because that webhook's pod may need it.
+            // A webhook or a policy keeps the kubelet from reporting. The node must stay: its pods run, and may include that webhook.
             if (whyNot is not null && Time.GetElapsedTime(began) > Period
                 && await UserAdmission.RefusalOfStatusAsync(own, Options.NodeName, stopping) is { } error
-                && error.Contains(DeadWebhooks.Failure, StringComparison.Ordinal))
+                && (error.Contains(DeadWebhooks.Failure, StringComparison.Ordinal) || UserAdmission.IsDenial(error)))
             {
                 refusal = error;
             }

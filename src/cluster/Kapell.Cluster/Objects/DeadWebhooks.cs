@@ -45,7 +45,7 @@ internal static class DeadWebhooks
                 select new Hook(resource.Resource.TrimEnd('s'), configuration.Name, hook));
         }
 
-        List<ProblemException> dead = await FindDeniedLeaseAsync(client, time, stopping) is { } denied ? [denied] : [];
+        List<ProblemException> dead = await FindDeniedLeaseAsync(client, hooks, time, stopping) is { } denied ? [denied] : [];
         if (hooks.Count == 0)
         {
             return dead;
@@ -75,7 +75,8 @@ internal static class DeadWebhooks
         return dead;
     }
 
-    private static async Task<ProblemException?> FindDeniedLeaseAsync(KubeClient client, TimeProvider time, CancellationToken stopping)
+    private static async Task<ProblemException?> FindDeniedLeaseAsync(
+        KubeClient client, List<Hook> hooks, TimeProvider time, CancellationToken stopping)
     {
         foreach (string holder in (string[])["kube-controller-manager", "kube-scheduler"])
         {
@@ -90,14 +91,18 @@ internal static class DeadWebhooks
             {
                 await client.PatchAsync(Resources.Leases, lease.Key, PatchKind.Merge, new JsonObject(), DryRun, stopping);
             }
-            catch (StatusException e) when (!e.Message.Contains(Failure, StringComparison.Ordinal))
+            catch (StatusException e) when (UserAdmission.IsDenial(e.Message))
             {
+                Hook? hook = hooks.Find(h => h.MatchesLeases && e.Message.Contains($"webhook \"{h.Name}\"", StringComparison.Ordinal));
+                string kind = hook?.Kind ?? (e.Message.Contains("ValidatingAdmissionPolicy '", StringComparison.Ordinal)
+                    ? "validatingadmissionpolicybinding" : "mutatingadmissionpolicybinding");
+                string name = hook?.Configuration ?? e.Message.Split("with binding '", 2)[^1].Split('\'')[0];
                 return new ProblemException(VisibleText.Line($"{holder} does not work, because it cannot renew its Lease: {e.Message}"),
-                    "exempt the API group coordination.k8s.io from that webhook or policy, or delete it");
+                    VisibleText.Line($"kubectl delete {kind} {ShellText.Quote(name)}; or exempt the cluster's own writes from it"));
             }
             catch (StatusException)
             {
-                break; // The caller names the webhook that is down.
+                break; // The caller names a webhook that is down, and other checks a failing store.
             }
         }
 

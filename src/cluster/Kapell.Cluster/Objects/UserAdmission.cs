@@ -28,6 +28,10 @@ internal static class UserAdmission
         return false;
     }
 
+    /// <summary>True if a policy or a webhook has said no. The API has no reason for that, so these are upstream's words.</summary>
+    public static bool IsDenial(string error) =>
+        error.Contains("' denied request", StringComparison.Ordinal) || error.Contains("\" denied the request", StringComparison.Ordinal);
+
     /// <returns>Why a dry run of a change of the node's status fails; null if it passes.</returns>
     public static async Task<string?> RefusalOfStatusAsync(KubeClient admin, string node, CancellationToken stopping)
     {

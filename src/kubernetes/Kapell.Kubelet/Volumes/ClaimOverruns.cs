@@ -20,8 +20,8 @@ internal sealed record ClaimOverrun(string Message, string[] PodUids, long Grace
 [SupportedOSPlatform("linux")]
 internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log)
 {
-    /// <summary>The disk is short when less than a fifth of it is free, within these bounds.</summary>
-    private const long ShortMin = 512L << 20, ShortMax = 5L << 30;
+    /// <summary>The disk is short when less than a fifth of it is free, or than this. At 15%, the node takes no new pods.</summary>
+    private const long ShortMin = 512L << 20;
 
     /// <summary>A folder is measured again after this many times its last walk, or once an eighth of the room is gone.</summary>
     private const int WalkPauses = 20;
@@ -131,7 +131,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         + ", and has nearly filled the node's disk. Its files stay. Its pods start again once the disk has room. ";
 
     private Room? ShortDisk() => Room.Of(fileSystem(options.RootDir)) is { } disk
-        && disk.AvailableBytes < Math.Clamp(disk.CapacityBytes / 5, ShortMin, ShortMax) ? disk : null;
+        && disk.AvailableBytes < Math.Max(disk.CapacityBytes / 5, ShortMin) ? disk : null;
 
     /// <summary>Measures the volumes, and returns those whose excess over their claim is more than the disk's free space.</summary>
     private List<(Claim Claim, Growth Growth)> FarBeyondTheirClaims(IEnumerable<Claim> claims, Room disk)

@@ -110,6 +110,7 @@ public sealed class UnattendedTests
             """);
 
         Assert.Matches("^kube-scheduler does not work.*ValidatingAdmissionPolicy 'team'", denied.Why);
+        Assert.StartsWith("kubectl delete validatingadmissionpolicybinding team;", denied.NextStep, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -77,6 +77,20 @@ public sealed class ClaimOverrunTests : IDisposable
     }
 
     [Fact]
+    public void On_a_large_disk_a_volume_is_stopped_before_the_node_refuses_pods()
+    {
+        _disk = new FileSystemUsage(AvailableBytes: 90L << 30, CapacityBytes: 100L << 30, 0, 0, 0) with { Inodes = 1500, InodesFree = 290 };
+        Assert.Null(Find());
+        for (int file = 0; file < 300; file++)
+        {
+            _folder.Write($"pvc-small/{file}", "");
+        }
+
+        _disk = _disk with { InodesFree = 250 };
+        Assert.Equal("beyond", Find()?.PodUids.Single());
+    }
+
+    [Fact]
     public void A_volume_whose_walk_is_slow_is_measured_again_when_the_room_shrinks()
     {
         _time.AutoAdvanceAmount = TimeSpan.FromSeconds(2);
