@@ -48,7 +48,8 @@ internal sealed class TenantCopies(
         }
 
         NoteEarlierCopies(wanted.Keys, phrase);
-        LocalClaim[] due = [.. wanted.Keys.Where(c => stoppingNodes.Contains(c.Node) || IsDue(c, wanted[c]?.Every ?? every))];
+        LocalClaim[] due = [.. wanted.Keys
+            .Where(c => stoppingNodes.Contains(c.Node) || IsDue(c, wanted[c]?.Every ?? UsualPeriodOf(volumes[c])))];
         if (due.Length > 0)
         {
             await Task.Run(() => CopyAsync(due, [.. wanted.Keys], client, phrase, stopping), stopping);
@@ -131,6 +132,11 @@ internal sealed class TenantCopies(
             _attempts[claim.Volume] = new Attempt(last is null ? null : time.GetTimestamp() - age, Failures: 0, Fault: null);
         }
     }
+
+    /// <summary>A new volume is copied whenever its age has doubled, because its first copy is empty.</summary>
+    private TimeSpan UsualPeriodOf(KubeObject volume) =>
+        KubeTime.TryParse(volume.Metadata.Text("creationTimestamp"), out DateTimeOffset made) && (time.GetUtcNow() - made) / 2 < every
+            ? TimeSpan.FromTicks(Math.Max(FirstRetry.Ticks, (time.GetUtcNow() - made).Ticks / 2)) : every;
 
     private bool IsDue(LocalClaim claim, TimeSpan period)
     {
