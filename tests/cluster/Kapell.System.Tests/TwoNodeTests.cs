@@ -62,6 +62,7 @@ public sealed class TwoNodeTests
         await ALostContainerEndsBeforeItsSuccessorStartsAsync(server, node);
         await server.RunAsync("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --force");
         await DownEndsEveryProcessWithoutContainerdAsync(server, node);
+        await AWorkerStartsOnAShortDiskAndDespiteAPolicyAsync(server, node);
         await server.RunAsync("kubectl delete node node1");
         await server.UntilAsync("! ip route | grep 'dev vxk'");
         await AServerStartsOnAFullDiskAsync(server);
@@ -271,6 +272,22 @@ public sealed class TwoNodeTests
         await server.UntilAsync("kubectl get pods -l app=stuck | grep -E ErrImage\\|BackOff");
         Assert.Equal("0/1 1/1", (await server.RunAsync(Pods)).Trim());
         await server.RunAsync("kubectl delete daemonset/stuck");
+    }
+
+    private static async Task AWorkerStartsOnAShortDiskAndDespiteAPolicyAsync(Shell server, Shell node)
+    {
+        await server.ApplyAsync("""
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: never}, spec: {
+              matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE],
+                resources: [nodes, nodes/status]}]}, validations: [{expression: "false"}]}}
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicyBinding, metadata: {name: never},
+             spec: {policyName: never, validationActions: [Deny]}}
+            """);
+        await server.UntilRefusesAsync("denied", "kubectl label node node1 a=b --dry-run=server");
+        await node.RunAsync(FullDisk.Fill);
+        await node.RunAsync("truncate --size=-100M /run/lab/disk/ballast && kapell join --detach && kapell down --now");
+        await server.RunAsync("kubectl delete validatingadmissionpolicybinding never");
     }
 
     private static async Task AServerStartsOnAFullDiskAsync(Shell server)
