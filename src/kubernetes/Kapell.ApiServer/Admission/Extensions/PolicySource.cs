@@ -88,10 +88,10 @@ internal sealed class PolicySource(
 
     public StatusException Deny(PolicyEntry policy, PolicyEntry binding, AdmissionRequest request, string why, string reason)
     {
-        Status status = Status.Forbidden(request.Resource, request.Name,
-            $"{kind} '{policy.Name}' with binding '{binding.Name}' denied request: {why}");
+        // For the reason Invalid, kubectl prints only the causes.
+        string message = $"{kind} '{policy.Name}' with binding '{binding.Name}' denied request: {why}";
         return new StatusException(
-            status with { Reason = reason,
+            Status.Forbidden(request.Resource, request.Name, message) with { Reason = reason, Causes = [new StatusCause("", message, "")],
                 Code = reason switch { "Unauthorized" => 401, "Forbidden" => 403, "RequestEntityTooLarge" => 413, _ => 422 } });
     }
 
