@@ -42,7 +42,7 @@ public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<Shar
     {
         await lab.Server.RunAsync($"{Allow} && kubectl label namespace default kapell.io/node-pods=allowed");
         lab.Machines.SetWeight(processes: 4);
-        HostedCluster site = await lab.Cluster("site").ApplyAsync("replicas: 3, storage: 1Gi, nodeGroups: [{name: n, kind: Pods, min: 1, "
+        HostedCluster site = await lab.Cluster("site").ApplyAsync("replicas: 3, storage: 1Gi, nodeGroups: [{name: a, kind: Pods, min: 1, "
             + $"max: 1}}], backup: {{bucket: '{Bucket}/site', secret: s3}}");
         await site.Inside.UntilAsync("kubectl get serviceaccount default");
         await site.Inside.ApplyAsync(PodWithClaim("small") + "\n---\n" + PodWithClaim("large"));
