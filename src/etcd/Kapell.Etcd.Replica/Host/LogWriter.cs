@@ -17,6 +17,8 @@ namespace Kapell.Etcd.Replica.Host;
 internal sealed class LogWriter : IReadyLog, IDisposable
 {
     private static readonly TimeSpan SlowWrite = TimeSpan.FromSeconds(1); // etcd: server/storage/wal/wal.go warnSyncDuration
+    private static readonly TimeSpan MarkEvery = TimeSpan.FromSeconds(5);
+    private long _markedAt;
 
     // Write inline while writes average less than this, a fifth of the default heartbeat interval.
     private static readonly TimeSpan QuickWrite = TimeSpan.FromMilliseconds(20);
@@ -313,6 +315,11 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             _log.Sync();
             _times.LogFlushes.Observe(_time.GetElapsedTime(began).TotalSeconds);
             Syncs++;
+            if (_time.GetElapsedTime(_markedAt, began) >= MarkEvery)
+            {
+                _markedAt = began;
+                _log.MarkDurable();
+            }
         }
 
         Interlocked.Add(ref _bytes, bytes);

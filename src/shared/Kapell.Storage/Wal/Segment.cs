@@ -5,13 +5,15 @@ namespace Kapell.Storage.Wal;
 
 /// <summary>
 /// Names and headers of log segments. Header: "KAPELWAL", version (4), zero (4), number (8), CRC of these (4), zeros up to 64 bytes.
+/// Two notes come later, and a crash may lose either: at 32, "NEXTMADE" once the next segment is durable; at 40, an offset (8) up to
+/// which the records are durable, and its CRC (4).
 /// </summary>
 internal static class Segment
 {
     public const int HeadBytes = 64;
     public const string SpareName = "spare.tmp";
     private const uint Version = 1;
-    private const int CrcOffset = 24;
+    private const int CrcOffset = 24, SuccessorOffset = 32, DurableOffset = 40;
 
     // Zero the file one page at a time. The page cache keeps a large write as one folio, which each later write and flush scans: after
     // zeroing in 1 MiB writes, an append of a few KiB costs nearly twice as much.
@@ -21,6 +23,7 @@ internal static class Segment
     private const int StepBytes = 256 << 10;
     private const string Extension = ".wal";
     private static ReadOnlySpan<byte> Magic => "KAPELWAL"u8;
+    private static ReadOnlySpan<byte> SuccessorMark => "NEXTMADE"u8;
 
     public static string NameOf(ulong number) => number.ToString("x16", CultureInfo.InvariantCulture) + Extension;
 
@@ -39,6 +42,28 @@ internal static class Segment
         BinaryPrimitives.WriteUInt64LittleEndian(head.AsSpan(16), number);
         BinaryPrimitives.WriteUInt32LittleEndian(head.AsSpan(CrcOffset), Crc32C.Compute(head.AsSpan(0, CrcOffset)));
         return head;
+    }
+
+    /// <summary>Notes that the next segment exists, so that its loss is noticed.</summary>
+    public static void MarkSuccessor(IDiskFile segment) => segment.Write(SuccessorOffset, SuccessorMark);
+
+    public static bool HasSuccessor(ReadOnlySpan<byte> head) => head[SuccessorOffset..].StartsWith(SuccessorMark);
+
+    /// <summary>Notes how far the records are durable, so that a lost end is not taken for a torn write.</summary>
+    public static void MarkDurable(IDiskFile segment, long end)
+    {
+        byte[] note = new byte[sizeof(long) + sizeof(uint)];
+        BinaryPrimitives.WriteInt64LittleEndian(note, end);
+        BinaryPrimitives.WriteUInt32LittleEndian(note.AsSpan(sizeof(long)), Crc32C.Compute(note.AsSpan(0, sizeof(long))));
+        segment.Write(DurableOffset, note);
+    }
+
+    /// <returns>0 if the note is missing or damaged.</returns>
+    public static long DurableEndOf(ReadOnlySpan<byte> head)
+    {
+        ReadOnlySpan<byte> end = head.Slice(DurableOffset, sizeof(long));
+        bool isIntact = BinaryPrimitives.ReadUInt32LittleEndian(head[(DurableOffset + sizeof(long))..]) == Crc32C.Compute(end);
+        return isIntact ? BinaryPrimitives.ReadInt64LittleEndian(end) : 0;
     }
 
     /// <summary>Throws unless the header is intact, has a known version and names this segment.</summary>

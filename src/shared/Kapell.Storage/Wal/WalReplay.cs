@@ -62,6 +62,12 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
 
         SegmentWindow segment = new(opened, file);
         Segment.CheckHead(segment.Read(0, Segment.HeadBytes), file, number);
+        if (isLast && mends && Segment.HasSuccessor(segment.Read(0, Segment.HeadBytes)))
+        {
+            throw new CorruptLogException(file, 0, $"segment {Segment.NameOf(number + 1)} after it is missing");
+        }
+
+        long durableEnd = Segment.DurableEndOf(segment.Read(0, Segment.HeadBytes));
         WalSegmentInfo info = new(number);
         Segments.Add(info);
         long offset = Segment.HeadBytes;
@@ -82,6 +88,11 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         if (end > offset)
         {
             RefuseUnlessTorn(file, segment, offset, end, number, isLast);
+        }
+
+        if (offset < durableEnd)
+        {
+            throw new CorruptLogException(file, offset, $"the records end here, but were flushed up to {durableEnd}");
         }
 
         return end - offset;

@@ -26,6 +26,7 @@ public sealed class WriteAheadLog : IDisposable
     private long _fileBytes;
     private long _offset;
     private long _synced;
+    private long _syncedAtMark; // The value of _synced at the last MarkDurable in this segment.
     private bool _isZeroed; // True if this process zeroed the current segment, so all its blocks are allocated.
     private byte[] _buffer = new byte[64 * 1024];
     private int _buffered;
@@ -106,6 +107,20 @@ public sealed class WriteAheadLog : IDisposable
 
     /// <summary>Makes all appended records durable.</summary>
     public void Sync() => Guarded(Flush);
+
+    /// <summary>
+    /// Notes in the segment what was durable at the previous call. The delay spares a disk that loses its last flushed writes in a power
+    /// cut: those still count as torn.
+    /// </summary>
+    internal void MarkDurable() => Guarded(() =>
+    {
+        if (_syncedAtMark > 0)
+        {
+            Segment.MarkDurable(_file, _syncedAtMark);
+        }
+
+        _syncedAtMark = _synced;
+    });
 
     /// <summary>Starts a new segment, so that the current one can be released before it is full.</summary>
     internal void EndSegment() => Guarded(() =>
@@ -251,10 +266,11 @@ public sealed class WriteAheadLog : IDisposable
         WriteBuffer();
         // Flush before the next segment exists, or replay could not distinguish a torn write from corruption.
         _file.Flush();
-        _file.Dispose();
+        using IDiskFile ended = _file;
         IReadOnlyList<WalRecord> head = _options.SegmentHead?.Invoke() ?? [];
         long needed = Segment.HeadBytes + recordBytes + head.Sum(r => RecordFormat.TotalBytes(r.Payload.Length));
         _file = Begin(_segments[^1].Number + 1, Math.Max(_options.SegmentBytes, needed));
+        Segment.MarkSuccessor(ended);
         foreach (WalRecord record in head)
         {
             Buffer(record);
@@ -288,6 +304,7 @@ public sealed class WriteAheadLog : IDisposable
         _segments.Add(new WalSegmentInfo(number));
         _fileBytes = bytes;
         _offset = _synced = Segment.HeadBytes;
+        _syncedAtMark = 0;
         _isZeroed = true;
         return _disk.Open(PathOf(number), DiskOpen.ReadWrite);
     }

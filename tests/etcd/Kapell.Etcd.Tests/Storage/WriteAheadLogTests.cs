@@ -186,6 +186,38 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
+    public void A_missing_last_segment_is_refused_too()
+    {
+        MemoryDisk disk = ManySegments(out _);
+        string last = disk.List(Directory).Where(static name => name.EndsWith(".wal", StringComparison.Ordinal)).Order().Last();
+        disk.Delete(Path.Combine(Directory, last));
+        Assert.Contains(last, Assert.Throws<CorruptLogException>(() => Open(disk, out _)).Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("first", true)]
+    [InlineData("last", false)]
+    public void A_zeroed_end_is_torn_only_if_it_is_recent(string lostFrom, bool isRefused)
+    {
+        MemoryDisk disk = new(new Prng(1));
+        using (WriteAheadLog log = Open(disk, out _))
+        {
+            foreach (string text in (string[])["first", "last"])
+            {
+                log.Append([Record(1, text)]);
+                log.Sync();
+                log.MarkDurable();
+            }
+        }
+
+        byte[] bytes = disk.Content(SegmentPath(1));
+        bytes.AsSpan(bytes.AsSpan().IndexOf(System.Text.Encoding.UTF8.GetBytes(lostFrom)) - RecordFormat.HeaderBytes).Clear();
+        disk.Overwrite(SegmentPath(1), bytes);
+
+        Assert.Equal(isRefused, Xunit.Record.Exception(() => Open(disk, out _).Dispose()) is CorruptLogException);
+    }
+
+    [Fact]
     public void The_log_rolls_over_to_new_segments_and_releases_old_ones_below_a_tag()
     {
         MemoryDisk disk = ManySegments(out ulong last);
