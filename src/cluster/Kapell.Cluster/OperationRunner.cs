@@ -205,6 +205,11 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
                 break;
             case RenameStore rename:
                 DurableFile.Rename(Path.Combine(_layout.DataDir, rename.From), Path.Combine(_layout.DataDir, rename.To));
+                if (rename.From == Facts.StoreFolder)
+                {
+                    File.Delete(Path.Combine(_layout.DataDir, rename.To, Path.GetFileName(_layout.StoreReserve))); // only zeros
+                }
+
                 break;
             case DeleteDamagedStore damaged:
                 FolderTree.Delete(Path.Combine(_layout.DataDir, damaged.Folder));

@@ -23,8 +23,10 @@ internal sealed class Restoration(IReadOnlyList<KnownServer> servers, ClusterEpo
 
         if (alive.Length > 0)
         {
-            return new Refuse($"the backup's cluster has no majority, but its store on {string.Join(", ", alive)} is newer than the backup",
-                $"{first}start the other servers, or run kapell recover on {alive[0]}. {Copy}");
+            return new Refuse(
+                $"the backup's cluster has no majority, but its store on {string.Join(", ", alive)} may be newer than the backup",
+                $"{first}start the other servers, or run kapell recover on {alive[0]}. That first says when its store ends; if the backup "
+                    + $"ends later, stop that server and restore again. {Copy}");
         }
 
         return survey.Unreadable is not [{ } server, ..] ? null

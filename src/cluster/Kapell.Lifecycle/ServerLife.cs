@@ -66,7 +66,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         if (facts.Quorum is null)
         {
             return new Wait("this server's store is damaged (see kapell logs etcd), and is replaced when the other servers have a majority",
-                "start them. If they are lost or damaged too: kapell recover, on a server whose store is intact", null);
+                "start them. If they are lost or damaged too: kapell recover, on a server whose store is intact. If none is, run "
+                    + $"kapell down and {SetAside(facts)} on each; then kapell restore --at now on one, and invite the others again", null);
         }
 
         if (IsRemoved(facts))
@@ -97,13 +98,18 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
                 "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes");
         }
 
-        string store = ShellText.Quote(facts.PathOf(Facts.StoreFolder));
-        string aside = ShellText.Quote(facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged")));
         bool isMounted = facts.StorePlace == StorePlace.MountPoint;
-        string setAside = isMounted ? $"umount {store} && rmdir {store}" : $"mv {store} {aside}";
         return new Refuse($"{Damaged}. Its newest backup lacks only the last seconds"
             + (isMounted ? ". First remove the store's mount from /etc/fstab, or a reboot brings the damaged store back" : ""),
-            $"{setAside} && kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
+            $"{SetAside(facts)} && kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
+    }
+
+    /// <summary>The command by which a person takes a damaged store out of the way.</summary>
+    private static string SetAside(Facts facts)
+    {
+        string store = ShellText.Quote(facts.PathOf(Facts.StoreFolder));
+        string aside = ShellText.Quote(facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged")));
+        return facts.StorePlace == StorePlace.MountPoint ? $"umount {store} && rmdir {store}" : $"mv {store} {aside}";
     }
 
     /// <summary>The member with the newest start mark of this server, if this disk has not drawn that mark.</summary>

@@ -143,7 +143,7 @@ public static class EtcdCommand
     private static int ExitCodeOf(Exception failure) => failure switch
     {
         Raft.OutdatedLogException => LogIsOutdated,
-        CorruptLogException or DamagedValueException or MemberDiffersException => DataIsDamaged,
+        CorruptLogException or DamagedValueException or MemberDiffersException or LostDataException => DataIsDamaged,
         _ => Failed,
     };
 

@@ -21,9 +21,14 @@ internal static class MemberAttributes
         try
         {
             await host.Ready.WaitAsync(cancellation);
-            while (await replica.ReadBarrierAsync(cancellation) is not null)
+
+            // Retry until a leader exists. Each barrier waits for one until it times out, but a stopped member answers at once.
+            while (await replica.ReadBarrierAsync(cancellation) is { } error)
             {
-                // Retry until a leader exists. Each barrier waits for one until it times out, so this loop does not spin.
+                if (error == EtcdError.Stopped)
+                {
+                    return false;
+                }
             }
 
             ulong self = shared.Header.MemberId;

@@ -152,7 +152,7 @@ internal static class ClusterJoin
                 + $"--peer-urls={string.Join(',', own)}` first");
         if (self.Name.Length > 0 && self.ClientURLs.Count > 0)
         {
-            throw new InvalidDataException(
+            throw new LostDataException(
                 $"member {self.ID:x} ran before and its data in {options.DataDirectory} is gone: remove it from the cluster and add it "
                     + $"anew");
         }

@@ -32,6 +32,15 @@ internal static class MachineDrills
         await cluster.AssertRecoveredAsync(Quorum.Kept);
     }
 
+    public static async Task LoseLogAsync(this DrillCluster cluster, string server)
+    {
+        await cluster.On(server).RunAsync("rm /var/lib/kapell/etcd/member/wal/*.wal");
+        await cluster.LabAsync("kill", server);
+        await cluster.LabAsync("start", server);
+        await cluster.AssertRecoveredAsync(Quorum.Kept);
+        await cluster.On(server).SaysAsync("former .* from before a repair", "kapell status");
+    }
+
     public static async Task ReaddressAsync(this DrillCluster cluster, string server)
     {
         await cluster.LabAsync("readdress", server);

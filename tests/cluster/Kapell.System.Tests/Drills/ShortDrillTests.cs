@@ -24,6 +24,9 @@ public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
     public Task A_copy_of_a_running_server_is_refused() => RunAsync(static cluster => cluster.CloneDiskAsync("server3"));
 
     [Fact(Explicit = true)]
+    public Task A_server_that_has_lost_its_log_joins_again() => RunAsync(static cluster => cluster.LoseLogAsync("server3"));
+
+    [Fact(Explicit = true)]
     public Task A_deleted_namespace_is_restored() => RunAsync(static cluster => cluster.UndeleteNamespaceAsync("server1"));
 
     [Fact(Explicit = true)]
