@@ -27,6 +27,7 @@ internal static class JoinCommand
         }
 
         ClusterLayout layout = new(options.Cluster.DataDir);
+        DiskSpace.ReleaseReserveIfFull(layout, () => NodePath.HasPods(layout));
         StartPlan plan = await new StartProbe(layout, options.Install, onlyLooks: true, output)
             .PlanAsync(new StartFacts(layout.DataDir, NodeChoice.Real) { Detaches = options.Detach });
         await UpCommand.CheckStartAsync(options.Cluster, options.Settings, time);

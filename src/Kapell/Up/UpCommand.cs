@@ -46,7 +46,7 @@ internal static class UpCommand
         }
 
         probe.HandOn(plan);
-        DiskSpace.ReleaseReserveIfFull(layout);
+        DiskSpace.ReleaseReserveIfFull(layout, () => NodePath.HasPods(layout));
         switch (plan.Role)
         {
             case ProcessRole.Launcher:

@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Usage;
 using Kapell.Storage;
 
@@ -38,22 +39,32 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     public static long LogBytesOf(ClusterLayout layout) => Directory.Exists(layout.DataDir) ? Of(layout).LogBytes : LogBytesMax;
 
     /// <summary>
-    /// Releases the store's reserve on a full disk, as the store itself would. A start writes small files before the store runs.
+    /// Releases the store's reserve on a full disk, as the store itself would, and then some of the runtime's. A start writes small files
+    /// before either runs.
     /// </summary>
-    public static void ReleaseReserveIfFull(ClusterLayout layout)
+    /// <param name="hasPods">Tells whether containers run, which may take the room at once.</param>
+    public static void ReleaseReserveIfFull(ClusterLayout layout, Func<bool> hasPods)
     {
         if (new FileInfo(layout.StoreReserve) is { Exists: true, Length: > 0 }
             && new DriveInfo(layout.Etcd).AvailableFreeSpace < StartBytes)
         {
             UnsyncedFile.Write(layout.StoreReserve, []);
         }
+
+        // While containers run, half of the reserve stays for a start after kapell down, and for their deletion.
+        if (new RuntimeReserve(layout.Kubelet) is { Exists: true, IsDiskFull: true } runtime && (runtime.IsAboveHalf || !hasPods()))
+        {
+            runtime.Release();
+        }
     }
 
-    public static DiskSpace Of(ClusterLayout layout)
+    public static DiskSpace Of(ClusterLayout layout) => In(layout.DataDir);
+
+    public static DiskSpace In(string folder)
     {
-        DriveInfo drive = new(layout.DataDir);
-        FileSystemUsage? usage = Platform.IsLinux ? FileSystemUsage.Of(layout.DataDir) : null;
-        return new DiskSpace(layout.DataDir, drive.AvailableFreeSpace, drive.TotalSize)
+        DriveInfo drive = new(folder);
+        FileSystemUsage? usage = Platform.IsLinux ? FileSystemUsage.Of(folder) : null;
+        return new DiskSpace(folder, drive.AvailableFreeSpace, drive.TotalSize)
         {
             Inodes = (usage?.InodesFree ?? 0, usage?.Inodes ?? 0),
         };

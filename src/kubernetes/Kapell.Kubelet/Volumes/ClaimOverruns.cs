@@ -35,7 +35,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     private readonly ConcurrentDictionary<string, Growth> _growths = new(StringComparer.Ordinal);
 
     /// <summary>The folders whose pods were stopped since the disk became short.</summary>
-    private readonly ConcurrentDictionary<string, bool> _stopped = new(StringComparer.Ordinal);
+    private readonly StoppedVolumes _stopped = new(Path.Combine(options.RootDir, "stopped-claims"), log);
     private (long Available, long At) _lastLook;
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
@@ -49,7 +49,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
         Claim claim = new($"{volume.Spec.Get("claimRef").Text("namespace")}/{volume.Spec.Get("claimRef").Text("name")}", folder,
             ResourceAmounts.Whole(ResourceAmounts.Of(volume.Spec.Get("capacity"), "storage")));
-        if (!hasStarted && _stopped.ContainsKey(folder) && ShortDisk() is { } disk)
+        if (!hasStarted && _stopped.Contains(folder) && ShortDisk() is { } disk)
         {
             Sample size = Measure(folder, disk).Last;
             if (size.Bytes - claim.Bytes > disk.AvailableBytes)
@@ -57,7 +57,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
                 throw new VolumeException(MessageOf(claim, size)) { Reason = LocalPathName.OverrunReason };
             }
 
-            _stopped.TryRemove(folder, out _);
+            _stopped.Remove(folder);
             _growths.TryRemove(folder, out _);
         }
 
@@ -119,7 +119,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
             return null;
         }
 
-        _stopped[claim.Folder] = true;
+        _stopped.Add(claim.Folder);
         double bytesPerSecond = Math.Max(1, growth.Last.Bytes - growth.Previous.Bytes)
             / time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds;
         return new ClaimOverrun(MessageOf(claim, growth.Last), [.. writers[claim]], (long)(disk.AvailableBytes / 4 / bytesPerSecond));

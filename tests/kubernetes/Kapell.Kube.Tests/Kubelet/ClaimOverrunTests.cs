@@ -23,9 +23,7 @@ public sealed class ClaimOverrunTests : IDisposable
 
     public ClaimOverrunTests()
     {
-        KubeletOptions options = new() { NodeName = "n", RootDir = "/", PodLogsDir = "", RuntimeEndpoint = "" };
-        options = options with { LocalPathDir = _folder.Path };
-        _overruns = new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog());
+        _overruns = Start();
         _overruns.Add("within", Volume("large", claimed: "20Mi", usedMiB: 12), hasStarted: false);
         _overruns.Add("beyond", Volume("small", claimed: "1Mi", usedMiB: 4), hasStarted: false);
         _overruns.Add("furthest", Volume("runaway", claimed: "2Mi", usedMiB: 8), hasStarted: false);
@@ -122,6 +120,7 @@ public sealed class ClaimOverrunTests : IDisposable
         _overruns.Forget("furthest");
         _overruns.Add("idle", Volume("small", "1Mi", 4), hasStarted: false);
         VolumeException held = Assert.Throws<VolumeException>(() => _overruns.Add("next", Volume("runaway", "2Mi", 8), hasStarted: false));
+        Assert.Throws<VolumeException>(() => Start().Add("after-a-restart", Volume("runaway", "2Mi", 8), hasStarted: false));
         Assert.Equal("ClaimExceeded", held.Reason);
         Assert.StartsWith("The claim shop/runaway of 2 MiB holds 12 MiB", held.Message, StringComparison.Ordinal);
 
@@ -161,6 +160,13 @@ public sealed class ClaimOverrunTests : IDisposable
     }
 
     public void Dispose() => _folder.Dispose();
+
+    private ClaimOverruns Start()
+    {
+        KubeletOptions options = new() { NodeName = "n", RootDir = _folder.Path, PodLogsDir = "", RuntimeEndpoint = "" };
+        options = options with { LocalPathDir = _folder.Path };
+        return new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog());
+    }
 
     private ClaimOverrun? Find() => _overruns.Find(new HashSet<string> { "within", "beyond", "furthest" });
 
