@@ -337,7 +337,7 @@ internal sealed class WorkerRole(
             // A webhook or a policy keeps the kubelet from reporting. The node must stay: its pods run, and may include that webhook.
             if (whyNot is not null && Time.GetElapsedTime(began) > Period
                 && await UserAdmission.RefusalOfStatusAsync(own, Options.NodeName, stopping) is { } error
-                && (error.Contains(DeadWebhooks.Failure, StringComparison.Ordinal) || UserAdmission.IsDenial(error)))
+                && (error.Contains(AdmissionCheck.Failure, StringComparison.Ordinal) || UserAdmission.IsDenial(error)))
             {
                 refusal = error;
             }

@@ -25,6 +25,9 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly ILookup<string, string> _nodeByHeldClaim = volumes.Where(static v => VolumeHold.Of(v) is not null)
         .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
 
+    /// <summary>The cluster's Deployments. They matter only while a node is silent.</summary>
+    public IEnumerable<KubeObject> Deployments { get; init; } = [];
+
     /// <returns>One finding for each reason, such as a claim that several pods wait for.</returns>
     public IEnumerable<ProblemException> Among(IEnumerable<KubeObject> pods) =>
         pods.Select(Of).OfType<ProblemException>().DistinctBy(static p => p.Message);
@@ -68,7 +71,13 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
         }
 
         string node = pod.Spec.Text("nodeName");
-        if (pod.IsDeleting && kind == "StatefulSet" && _silentNodes.Contains(node))
+        if (node == "" && ClaimsOnTwoNodes(pod) is var (stray, target))
+        {
+            return new ProblemException($"{workload} waits, because its claims are on different nodes",
+                VisibleText.Line($"kapell volumes move {stray} {target}"));
+        }
+
+        if (pod.IsDeleting && _silentNodes.Contains(node) && (kind is "StatefulSet" or "Job" || IsAwaitedByRollout(pod, name)))
         {
             return new ProblemException($"{workload} waits, because its pod {pod.Name} may still run on {node}",
                 $"kubectl delete pod {pod.Name} --namespace {pod.Namespace} --force; only if {node} is off, since it would run twice");
@@ -90,4 +99,18 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
 
         return null;
     }
+
+    /// <returns>One of the pod's claims, and the node of another; null if all are on one node.</returns>
+    private (string Claim, string Node)? ClaimsOnTwoNodes(KubeObject pod)
+    {
+        (string Claim, string Node)[] homes = [.. PodReferences.ClaimsOf(pod).Select(claim => $"{pod.Namespace}/{claim}")
+            .SelectMany(claim => _nodeByClaim[claim].Select(node => (Claim: claim, Node: node))).DistinctBy(static home => home.Node)];
+        return homes is [var first, var second, ..] ? (second.Claim, first.Node) : null;
+    }
+
+    /// <summary>A Deployment with the strategy Recreate starts its new pods only after all old ones have ended.</summary>
+    private bool IsAwaitedByRollout(KubeObject pod, string replicaSet) => Deployments.Any(deployment =>
+        deployment.Namespace == pod.Namespace && replicaSet == $"{deployment.Name}-{pod.Labels.GetValueOrDefault("pod-template-hash")}"
+        && deployment.Spec.Get("strategy").Text("type") == "Recreate"
+        && deployment.Spec.Long("replicas") > 0 && deployment.Status.Long("updatedReplicas") == 0);
 }

@@ -67,6 +67,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             Add("kubelet", problem); // a cluster without drivers is healthy
         }
 
+        NameFormerStores();
         foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // measured anew above
         {
             Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
@@ -78,6 +79,21 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         if (Directory.Exists(layout.Etcd) && DiskSpace.Of(layout) is { IsLow: true } room)
         {
             Add("disk", room.Warning.Message, healthy: false);
+        }
+        else if (Report.Pid is null && File.Exists(layout.JoinedFile) && DiskSpace.Of(layout).FreeBytes < 1 << 20)
+        {
+            Add("disk", $"the disk under {layout.DataDir} is full, so a start may fail\n  next: kapell down "
+                + $"{NamedCluster.FlagOf(layout)}; that ends the pods which fill it. Then start Kapell, and delete them", healthy: false);
+        }
+    }
+
+    /// <summary>A former store is the only place of any write that the other servers have lost.</summary>
+    private void NameFormerStores()
+    {
+        if (Directory.GetDirectories(layout.DataDir, Path.GetFileName(layout.Etcd) + ".2*").Order().ToArray() is [.., var newest] all)
+        {
+            Add("former", $"{CountedNoun.Of(all.Length, "store")} from before a repair or restore, the last in {newest}; "
+                + "delete that if no object is missing");
         }
     }
 
@@ -221,7 +237,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         bool areAllWell = Report.Nodes?.TrueForAll(static n => n is (_, true, [])) != false;
         bool doAllRun = Report.Pods?.ContainsKey("Pending") != true;
         JsonObject[] volumes = areAllWell && doAllRun ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
-        WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From));
+        JsonObject[] deployments = areAllWell ? [] : await ListAsync(api, "/apis/apps/v1/deployments") ?? [];
+        WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From))
+        {
+            Deployments = [.. deployments.Select(KubeObject.From)],
+        };
         Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
     }
 
@@ -246,7 +266,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
         try
         {
-            Add("webhook", (await DeadWebhooks.FindAsync(admin.Config, time, default)).Select(ProblemException.Show), healthy: false);
+            Add("webhook", (await AdmissionCheck.FindAsync(admin.Config, time, default)).Select(ProblemException.Show), healthy: false);
         }
         catch (Exception e) when (Polling.IsTransient(e, default))
         {

@@ -18,6 +18,23 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
     private const string Compressed = ".gz";
     private const string Unfinished = ".tmp";
 
+    /// <summary>Names a rotated log by the time, but after all earlier ones, also if the clock was set back.</summary>
+    public static string NextNameOf(string log, DateTime now)
+    {
+        const string Format = "yyyyMMdd-HHmmss";
+        foreach (string file in Directory.EnumerateFiles(Path.GetDirectoryName(log)!, Path.GetFileName(log) + ".*"))
+        {
+            string stamp = file[log.Length..].TrimStart('.').Split('.')[0];
+            if (DateTime.TryParseExact(stamp, Format, CultureInfo.InvariantCulture, DateTimeStyles.None, out DateTime at)
+                && at.AddSeconds(1) > now)
+            {
+                now = at.AddSeconds(1);
+            }
+        }
+
+        return log + "." + now.ToString(Format, CultureInfo.InvariantCulture);
+    }
+
     public async Task RotateAsync(CancellationToken cancellation)
     {
         ListContainersRequest running = new()
@@ -63,7 +80,7 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
         }
 
         await KeepAFewAsync(path, cancellation);
-        string old = path + "." + time.GetUtcNow().UtcDateTime.ToString("yyyyMMdd-HHmmss", CultureInfo.InvariantCulture);
+        string old = NextNameOf(path, time.GetUtcNow().UtcDateTime);
         UnsyncedFile.Rename(path, old);
         try
         {

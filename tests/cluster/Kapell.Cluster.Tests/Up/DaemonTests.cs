@@ -64,6 +64,21 @@ public sealed class DaemonTests : IDisposable
         Assert.EndsWith("xnewest", File.ReadAllText(Reader.LogFile + ".1"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_frozen_daemon_is_killed_although_the_log_is_on_a_full_disk()
+    {
+        using Process process = await StartAsync();
+        await TestProcess.RunAsync("sh", "-c", $"kill -STOP {process.Id}");
+        await Wait.UntilAsync(Reader.IsSuspended);
+        using FileStream full = new("/dev/full", FileMode.Open, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
+        StreamWriter log = new(full) { AutoFlush = true };
+        DaemonWatch watch = new(Reader, static _ => Task.FromResult(false), static _ => Task.CompletedTask, TimeProvider.System, log);
+
+        await watch.StepAsync(TestContext.Current.CancellationToken);
+
+        await Wait.UntilAsync(() => process.HasExited);
+    }
+
     private async Task<Process> StartAsync()
     {
         Assert.SkipUnless(OperatingSystem.IsLinux(), "daemons need Linux");

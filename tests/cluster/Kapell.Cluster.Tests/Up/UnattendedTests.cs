@@ -36,7 +36,7 @@ public sealed class UnattendedTests
         server.Options = server.Options with { Disabled = [.. server.Options.Disabled.Except(["history"])] }; // needs new roles
         await server.StartAsync();
         Assert.Contains("strict.kapell.test", server.Role.Postponed.Fault, StringComparison.Ordinal);
-        ProblemException dead = Assert.Single(await DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None));
+        ProblemException dead = Assert.Single(await AdmissionCheck.FindAsync(server.Client.Config, TimeProvider.System, None));
         Assert.StartsWith("kubectl delete validatingwebhookconfiguration strict;", dead.NextStep, StringComparison.Ordinal);
     }
 
@@ -45,6 +45,7 @@ public sealed class UnattendedTests
     [InlineData("Fail", "pods", "objectSelector: {matchLabels: {inject: sidecar}}", "own writes fail")]
     [InlineData("Fail", "pods", "objectSelector: {matchExpressions: [{key: inject, operator: Exists}]}", "own writes fail")]
     [InlineData("Fail", "replicasets", "matchPolicy: Exact", "own writes fail")]
+    [InlineData("Fail", "pods/binding", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
     public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
     {
@@ -68,7 +69,7 @@ public sealed class UnattendedTests
         await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(objects, "test"), "", None);
 
         List<ProblemException> dead = await Wait.ForAsync(
-            () => DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0);
+            () => AdmissionCheck.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0);
 
         Assert.Contains(said, Assert.Single(dead).Why, StringComparison.Ordinal);
     }
@@ -149,6 +150,17 @@ public sealed class UnattendedTests
             Assert.Single(new WaitingWorkloads([full], [volume]).Among(pods[..^1])).Why);
         Assert.Equal("ReplicaSet shop/db waits, because dead has left with its claim shop/data",
             Assert.Single(new WaitingWorkloads([Node("well", "True")], [volume]).Among(pods[..^1])).Why);
+
+        KubeObject recreated = Parse("{metadata: {namespace: shop, name: app}, spec: {replicas: 1, strategy: {type: Recreate}}}");
+        KubeObject[] ending = [Pod("Job", "night", Deleting, "nodeName: dead"), pods[0],
+            Pod("ReplicaSet", "app-x", Deleting + ", labels: {pod-template-hash: x}", "nodeName: dead")];
+        Assert.Equal(["shop/night", "shop/app-x"], new WaitingWorkloads([Node("dead", "Unknown")], []) { Deployments = [recreated] }
+            .Among(ending).Select(static p => p.Why.Split(' ')[1]));
+
+        KubeObject apart = Parse(volume.Root.GetRawText().Replace("dead", "well").Replace("\"data\"", "\"log\""));
+        KubeObject both = Pod("Job", "both", "", Claim[..^1] + ", {name: w, persistentVolumeClaim: {claimName: log}}]");
+        Assert.Equal("kapell volumes move shop/log dead",
+            Assert.Single(new WaitingWorkloads([Node("dead", "True"), Node("well", "True")], [volume, apart]).Among([both])).NextStep);
     }
 
     private static async Task<ProblemException> FindOneAsync(string objects)
@@ -158,6 +170,6 @@ public sealed class UnattendedTests
         await new Applier(server.Client, "test", TimeProvider.System)
             .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(objects), "test"), "", None);
         return Assert.Single(await Wait.ForAsync(
-            () => DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0));
+            () => AdmissionCheck.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0));
     }
 }

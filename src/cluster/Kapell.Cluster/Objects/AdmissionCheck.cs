@@ -8,10 +8,11 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, ReplicaSets,
-/// Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the controllers or the scheduler.
+/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods and their
+/// bindings, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the controllers or
+/// the scheduler.
 /// </summary>
-internal static class DeadWebhooks
+internal static class AdmissionCheck
 {
     /// <summary>The words before the webhook's name in upstream's message. The API has no reason for this error.</summary>
     public const string Failure = "failed calling webhook";
@@ -54,11 +55,14 @@ internal static class DeadWebhooks
         IReadOnlyList<KubeObject> namespaces = (await client.ListAsync(Resources.Namespaces, "", stopping)).Items;
         Task<string?[]> creations = Task.WhenAll(Samples(hooks, namespaces).Select(sample =>
             ErrorOfAsync(client.CreateAsync(sample.Resource, new ObjectKey(sample.Namespace, ""), sample.Json, DryRun, stopping))));
+        JsonObject binding = new() { ["apiVersion"] = "v1", ["kind"] = "Binding", ["target"] = new JsonObject { ["name"] = "none" } };
+        Task<string?> ofBinding = ErrorOfAsync(client.CreateAsync(Resources.Pods, new ObjectKey("default", "kapell-status"), binding,
+            RequestOptions.For("binding") with { DryRun = true }, stopping)); // Admission comes before the search for the pod.
         long began = time.GetTimestamp();
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, .. await creations];
+        string?[] errors = [ofRenewal, await ofBinding, .. await creations];
         foreach (Hook hook in hooks)
         {
             if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)
