@@ -10,19 +10,20 @@ internal delegate void WriterPause(Action<CancellationToken> meanwhile);
 
 /// <summary>
 /// Reads volumes as a power cut would have left them. The unchanging files are sent while the pods run. Then the pods are paused for one
-/// walk, which takes the tree and the other files into a <see cref="Spool"/> or <see cref="FileClones"/>, so that a slow receiver does not
-/// prolong the pause.
+/// walk, which takes the tree into a <see cref="Spool"/>, and the other files into <see cref="FileClones"/> or a <see cref="BlockSpool"/>,
+/// so that a slow receiver does not prolong the pause.
 /// </summary>
 /// <param name="folder">The folder that holds the volumes.</param>
 internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, TimeProvider time) : IDisposable
 {
-    private const int RoundsMax = 3;
+    private const int RoundsMax = 3, StagedFileMin = 1 << 20;
 
     /// <summary>After a longer round, another one takes what has changed meanwhile.</summary>
     private static readonly TimeSpan ShortRound = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan HeartbeatEvery = TimeSpan.FromSeconds(5), SyncMax = TimeSpan.FromMinutes(10);
     private readonly SpoolTable<FileStamp, bool> _known = new(folder);
     private long _heartbeatAt = time.GetTimestamp();
+    private bool _hasLargeChanges;
 
     /// <summary>Null if no pod uses the volumes, or none can be paused.</summary>
     public WriterPause? Pause { get; init; }
@@ -32,6 +33,9 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
 
     /// <summary>The bytes that the disk can spare for the spool.</summary>
     public long Room { get; init; } = long.MaxValue;
+
+    /// <summary>The bytes of files that were written while the pods were paused.</summary>
+    public long WrittenInPause { get; private set; }
 
     /// <summary>Notes a version whose data the receiver has from an earlier copy.</summary>
     public void Skip(FileStamp stamp) => _known.Set(stamp, true);
@@ -43,6 +47,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
         string why = WhyUnpaused;
         using Spool moment = new(folder) { Room = Room };
         using FileClones clones = new(folder);
+        using BlockSpool blocks = new(folder, Room);
         for (int round = 1; Pause is not null; round++)
         {
             long began = time.GetTimestamp();
@@ -59,14 +64,19 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
                 continue;
             }
 
-            if (!isTaken && TakePaused(Pause, scan, moment, clones) is { } fault)
+            foreach (TreeEntry heartbeat in _hasLargeChanges ? Stage(scan, blocks, stopping) : [])
+            {
+                yield return heartbeat;
+            }
+
+            if (!isTaken && TakePaused(Pause, scan, moment, entries => blocks.Take(clones.Take(entries))) is { } fault)
             {
                 why = fault;
                 break;
             }
 
-            moment.Position = 0;
-            foreach (TreeEntry entry in clones.PutBack(TreeArchive.Read(moment)).Concat(Verdict(scan, why)))
+            (moment.Position, WrittenInPause) = (0, blocks.Written);
+            foreach (TreeEntry entry in clones.PutBack(blocks.PutBack(TreeArchive.Read(moment))).Concat(Verdict(scan, why)))
             {
                 yield return entry;
             }
@@ -75,6 +85,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
         }
 
         moment.SetLength(0);
+        blocks.Clear();
         ChangeScan last = new(_known);
         foreach (TreeEntry entry in Sync(stopping).Concat(Walk(last)).Concat(Verdict(last, why)))
         {
@@ -116,10 +127,54 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
         foreach (TreeEntry entry in volumes.SelectMany(volume => TreeWalker.Read(folder, volume, scan).Prepend(new VolumePart(volume))))
         {
             yield return entry;
-            if (time.GetElapsedTime(_heartbeatAt) > HeartbeatEvery)
+            if (IsHeartbeatDue())
             {
-                _heartbeatAt = time.GetTimestamp();
                 yield return new Heartbeat();
+            }
+        }
+    }
+
+    private bool IsHeartbeatDue()
+    {
+        bool isDue = time.GetElapsedTime(_heartbeatAt) > HeartbeatEvery;
+        _heartbeatAt = isDue ? time.GetTimestamp() : _heartbeatAt;
+        return isDue;
+    }
+
+    [SupportedOSPlatform("linux")]
+    private static FileIdentity? IdentityOfLarge(TreeEntry entry) =>
+        entry is FileEntry { Source: { } source } && FileCalls.StatusOf(source) is { Length: >= StagedFileMin } status
+            ? status.Identity : null;
+
+    /// <summary>Stages the large files that the receiver lacks and that cannot be cloned. It yields only heartbeats.</summary>
+    [SupportedOSPlatform("linux")]
+    private IEnumerable<TreeEntry> Stage(ChangeScan scan, BlockSpool blocks, CancellationToken stopping)
+    {
+        using FileClones trial = new(folder);
+        foreach (TreeEntry entry in trial.Take(Walk(scan)))
+        {
+            if (entry is Heartbeat)
+            {
+                yield return entry;
+            }
+
+            if (IdentityOfLarge(entry) is not { } file)
+            {
+                continue;
+            }
+
+            foreach (Extent extent in ((FileEntry)entry).Content)
+            {
+                stopping.ThrowIfCancellationRequested();
+                if (!blocks.TryStage(file, extent))
+                {
+                    yield break;
+                }
+
+                if (IsHeartbeatDue())
+                {
+                    yield return new Heartbeat();
+                }
             }
         }
     }
@@ -128,6 +183,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
     [SupportedOSPlatform("linux")]
     private IEnumerable<TreeEntry> SendAhead(ChangeScan scan, Listing listing, CancellationToken stopping)
     {
+        _hasLargeChanges = false;
         foreach (TreeEntry entry in Walk(scan))
         {
             if (entry is FileEntry { IsKnown: false, Stamp: { } stamp } file)
@@ -142,6 +198,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
                 yield return entry;
             }
 
+            _hasLargeChanges |= IdentityOfLarge(entry) is not null;
             if (!scan.IsQuiet)
             {
                 listing.GiveUp();
@@ -168,7 +225,8 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
 
     /// <returns>Why the spool has no moment; null if it has.</returns>
     [SupportedOSPlatform("linux")]
-    private string? TakePaused(WriterPause pause, ChangeScan scan, Spool moment, FileClones clones)
+    private string? TakePaused(
+        WriterPause pause, ChangeScan scan, Spool moment, Func<IEnumerable<TreeEntry>, IEnumerable<TreeEntry>> take)
     {
         try
         {
@@ -176,7 +234,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
             pause(late =>
             {
                 scan.Restart();
-                TreeArchive.Write(moment, clones.Take(Walk(scan)), late);
+                TreeArchive.Write(moment, take(Walk(scan)), late);
             });
             return null;
         }

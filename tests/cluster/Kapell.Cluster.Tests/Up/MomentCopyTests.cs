@@ -13,6 +13,7 @@ public sealed class MomentCopyTests : IDisposable
     private static readonly string[] Volumes = ["data", "log"];
     private readonly TestFolder _folder = new();
     private int _writes, _pauses;
+    private long _writtenInPause;
 
     private static CancellationToken None => TestContext.Current.CancellationToken;
 
@@ -42,6 +43,31 @@ public sealed class MomentCopyTests : IDisposable
         {
             await GeneratedTree.AssertSameAsync(_folder.PathOf("then/" + volume), _folder.PathOf("restored/" + volume));
         }
+    }
+
+    [Fact]
+    public async Task Without_reflinks_the_pause_writes_only_what_has_changed_just_before()
+    {
+        await FillAsync();
+        await SettleAsync();
+        await TestProcess.RunAsync("bash", "-ec", """
+            cd $0/data; for name in table shrunk replaced; do head -c 9000001 /dev/urandom >$name; done; truncate -s 20m table
+            """, _folder.PathOf("now"));
+        void TouchAll() => Array.ForEach(["table", "shrunk", "replaced"],
+            name => File.SetLastWriteTimeUtc(_folder.PathOf("now/data/" + name), DateTime.UnixEpoch));
+
+        VolumeRestore restore = Copy(TouchAll, meanwhile =>
+        {
+            TestProcess.RunAsync("bash", "-ec", """
+                cd $0/now/data; for at in 5 4000000 15000000; do echo row | dd of=table bs=1 seek=$at conv=notrunc; done; echo row >>table
+                truncate -s 70000 shrunk; seq 30000 >new; mv new replaced; cp -a $0/now $0/then
+                """, _folder.Path).GetAwaiter().GetResult();
+            meanwhile(None);
+        });
+
+        Assert.Empty(restore.Faults.Concat(restore.Warnings));
+        await GeneratedTree.AssertSameAsync(_folder.PathOf("then/data"), _folder.PathOf("restored/data"));
+        Assert.InRange(_writtenInPause, 0, 1 << 20);
     }
 
     [Fact]
@@ -144,6 +170,7 @@ public sealed class MomentCopyTests : IDisposable
             write();
             return entry;
         }), None);
+        _writtenInPause = copy.WrittenInPause;
         sections.WriteTable([.. rows.Select(row => row with { Offset = offset })]);
         VolumeRestore restore = new(_folder.PathOf("restored"), new VolumeProgress(TimeProvider.System, null));
         restore.Read(sections);
