@@ -287,6 +287,8 @@ internal static class RestoreCommand
             string advice = claim.Volume switch
             {
                 _ when files.Failed.Contains(claim.Volume) => $"with another backup: {command}",
+                _ when files.Has(claim.Volume) =>
+                    $"they are in this folder, and if that node is lost, kapell remove {claim.Node} --move-volumes takes them",
                 _ when files.Found.Contains(claim.Volume) => $"if that node has lost them: {command}",
                 _ => $"the backup has none, but an earlier one may: {command}",
             };

@@ -104,6 +104,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
     {
         VolumeMover mover = new(client, layout, Timeout, time, output)
         {
+            Server = RunningServer.Of(layout).NodeName,
             Leaving = node,
             AllowsEmpty = abandons,
             Progress = Console.Error.WriteLine,
@@ -173,7 +174,11 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
 
     private async Task MoveAsync(string claim, string target, string scratch, CancellationToken stopping)
     {
-        VolumeMover mover = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
+        VolumeMover mover = new(client, layout, Timeout, time, output)
+        {
+            Server = RunningServer.Of(layout).NodeName,
+            Progress = Console.Error.WriteLine,
+        };
         Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
         ClaimGroup group = await ClaimGroup.OfAsync(client, ClaimGroup.Find(volumes.Keys, claim), volumes.Keys, stopping);
         VolumeMove move = await mover.PlanAsync(group, volumes, target, stopping);
@@ -188,6 +193,12 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         foreach (string line in moves.SelectMany(move => move.Describe(time.GetUtcNow())))
         {
             output.WriteLine(line);
+        }
+
+        if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.NewerElsewhere).FirstOrDefault() is { } newer)
+        {
+            throw new UpException($"nothing has moved, because {newer.Place} has a newer copy",
+                $"run the command on {newer.Place}; or here without --yes, to confirm the older copy");
         }
 
         if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0)))
@@ -219,11 +230,12 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         copy = AcceptsDamage ? copy.Newer ?? copy : copy;
         ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
         bool replaces = newName.Length == 0;
-        ClaimGroup group = await rewind.CheckAsync(claim, copy, stopsPods: replaces, stopping);
+        (ClaimGroup group, bool keepsFiles) = await rewind.CheckAsync(claim, copy, stopsPods: replaces, stopping);
         string target = replaces ? name : $"{group.Namespace}/{newName}";
-        output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}" + (!replaces ? ""
-            : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")
-            + copy.OfferNewer(name, time.GetUtcNow())));
+        string fate = keepsFiles ? $"{claim.Node} keeps its present files in volumes/.deleted for a week, while there is room"
+            : $"its present files may be ERASED at once, because {claim.Node} is short of room; kapell backup save first keeps them";
+        output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}"
+            + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(name, time.GetUtcNow())));
         if (GoesOn(asks: replaces))
         {
             using PosixSignalRegistration hangUp = OutliveTerminal();

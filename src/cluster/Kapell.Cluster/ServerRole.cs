@@ -160,7 +160,7 @@ internal sealed class ServerRole : MachineRole
                 };
                 if (Platform.IsLinux)
                 {
-                    ClaimCopier claims = new(Layout, Options.NodeName, Api, backups, Time);
+                    ClaimCopier claims = new(Layout, Options.NodeName, Api, backups, Parts.Say, Time);
                     yield return new("copies", "VolumeNotCopied", ClaimCopier.RoundEvery, claims.RunRoundAsync)
                     {
                         StallsAfter = Duty.TransferMax,

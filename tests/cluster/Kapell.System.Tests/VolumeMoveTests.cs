@@ -59,6 +59,21 @@ public sealed class VolumeMoveTests
         await AnUndoFindsAMovedVolumeAsync(server, node);
         await ACopyIsRestoredAsync(server, node);
         await ADeadNodesVolumesComeFromTheirCopyAsync(lab, server);
+        await AServerOfAnotherNameTakesTheRestoredVolumesAsync(server);
+    }
+
+    private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)
+    {
+        await server.RunAsync("kapell backup save /tmp/last.backup --backup-volumes && cp /var/lib/kapell/pki/recovery-phrase /tmp/phrase");
+        await server.RunAsync(MachineLab.Wipe);
+        await server.SaysAsync("kapell remove server --move-volumes takes them",
+            "KAPELL_RECOVERY_PHRASE=$(cat /tmp/phrase) kapell restore /tmp/last.backup --node-name fresh");
+        await server.RunAsync($"mkdir /var/lib/kapell/volumes/.receiving-pvc-left && kapell up {MachineLab.StartFlags} --node-name fresh");
+        await server.UntilAsync("! test -e /var/lib/kapell/volumes/.receiving-pvc-left");
+
+        await server.RunAsync("kubectl delete node server"); // kapell remove would also rotate the keys, which takes a minute.
+        await server.SaysAsync("with the files that are there", "kapell volumes move default/rows-db-0 fresh --yes");
+        await server.SaysAsync("^last$", Mark);
     }
 
     private static async Task LivingVolumesMoveAsync(Shell server, Shell node)

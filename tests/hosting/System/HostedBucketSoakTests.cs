@@ -52,7 +52,7 @@ public sealed class HostedBucketSoakTests(SharedLab shared) : IClassFixture<Shar
         await site.Inside.RunAsync("kubectl annotate pvc large kapell.io/backup=1m");
         await site.UntilAsync(static row => row.Is("Ready", "large on .* for lack of room; raise spec.storageMax to 2Gi"));
         await site.Inside.RunAsync("kubectl exec small -- sh -c 'echo last >/data/mark'");
-        await site.RunAsync("sleep");
+        await site.SleepAndWakeAsync();
 
         await PurgeAndRestoreAsync(lab, "site");
         await site.Inside.UntilAsync("^last$", "kubectl exec small -- cat /data/mark");

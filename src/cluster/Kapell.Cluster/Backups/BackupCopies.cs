@@ -224,9 +224,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         int damaged = 0;
 
         // A backup that has left this server early stays in the bucket for the whole retention, and so must its volumes.
-        DateTimeOffset oldest = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
-        DateTimeOffset keptSince = there.Keys.Where(name => !File.Exists(Path.Combine(layout.Backups, name)))
-            .Select(ClusterBackup.TimeOf).Where(at => at > oldest).Min() ?? DateTimeOffset.MaxValue;
+        DateTimeOffset keptSince = new BackupExpiry(layout, time).UnexpiredOf(there.Keys)
+            .Where(name => !File.Exists(Path.Combine(layout.Backups, name))).Min(ClusterBackup.TimeOf) ?? DateTimeOffset.MaxValue;
         foreach ((string folder, string phrase) in TakesRepository ? VolumeRepository.List(layout) : [])
         {
             using Repository repository = new(folder, phrase);

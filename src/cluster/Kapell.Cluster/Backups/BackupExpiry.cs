@@ -61,6 +61,18 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
         return [.. BackupRetention.Expired(ours, now, kept, KeptMin)];
     }
 
+    /// <summary>Picks the backups that the retention keeps, if all are this cluster's.</summary>
+    public IEnumerable<string> UnexpiredOf(IEnumerable<string> names)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        List<(string Name, DateTimeOffset)> past = [.. from name in names.OrderDescending(StringComparer.Ordinal)
+                                                       let at = ClusterBackup.TimeOf(name)
+                                                       where at <= now
+                                                       select (name, at.Value)];
+        TimeSpan kept = BackupSettings.Of(layout).Keep;
+        return past.Select(static backup => backup.Name).Except(BackupRetention.Expired(past, now, kept, KeptMin));
+    }
+
     /// <summary>Deletes a local backup and records its name, which allows its copy in the bucket to expire.</summary>
     public void Delete(string backup)
     {

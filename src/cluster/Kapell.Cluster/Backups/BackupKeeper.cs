@@ -34,6 +34,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private volatile bool _hasNewCopies, _isWanted;
     private volatile IReadOnlyList<SavedCopy> _uploaded = [];
     private BackupLogWriter? _log;
+    private bool _hasCopiedLog;
 
     /// <summary>See <see cref="StoreMembers.Own"/>.</summary>
     public KeptClient<EtcdClient>? Store { get; init; }
@@ -183,7 +184,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             return;
         }
 
-        bool isDue = _copy.Backup != newest.FullName || time.GetElapsedTime(_copy.Ended) >= _copy.Pause;
+        // A restore as of a time needs the log, which begins some seconds after its backup.
+        bool hasLog = LogOf(newest).Exists, hasNewLog = hasLog && !_hasCopiedLog && _copy.Fault is null;
+        bool isDue = _copy.Backup != newest.FullName || hasNewLog || time.GetElapsedTime(_copy.Ended) >= _copy.Pause;
         if (isDue || (_hasNewCopies && _copy.Fault is null))
         {
             try
@@ -191,7 +194,8 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
                 _hasNewCopies = false;
                 SavedCopy[] present = [.. Copies.List().Where(copy => copies.TakesRepository || copy.Backup == newest.FullName)];
                 await (isDue ? copies.CopyNewestAsync(server, stopping) : copies.CopyRepositoriesAsync(server, stopping));
-                (_copy, _uploaded) = (isDue ? Now(newest, LongPause, null) : _copy, present);
+                (_copy, _hasCopiedLog) = isDue ? (Now(newest, LongPause, null), hasLog) : (_copy, _hasCopiedLog);
+                _uploaded = present;
             }
             catch (UpException e)
             {
@@ -253,7 +257,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             say(warning);
         }
 
-        BackupSweep sweep = new(layout, time) { BytesMax = BytesMax, LogBytesMax = LogBytesMax };
+        BackupSweep sweep = new(layout, time) { BytesMax = Math.Min(BytesMax, RoomForFullCopies(file)), LogBytesMax = LogBytesMax };
         long bytes = await sweep.RunAsync(client is null ? [] : await ListVolumesAsync(client, stopping), stopping);
 
         // A node that was down may soon be back, or its claims may have moved.
@@ -267,6 +271,22 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         return bytes <= BackupSettings.Of(layout).BytesMax ? null
             : new($"the backups that must stay, or that restic has locked, take {bytes >> 20} MiB, which is more than --backup-size",
                 $"raise that setting, or leave claims out with the annotation {CopyPeriod.Annotation}={CopyPeriod.Never}");
+    }
+
+    /// <summary>
+    /// Limits the backups that are full copies, as for a bucket with Object Lock, which keeps the older ones. A fifth of the disk stays
+    /// free after the next one; but they may always take a hundredth, because other files may be what fills it.
+    /// </summary>
+    private long RoomForFullCopies(string newest)
+    {
+        if (new BackupCopies(layout, time, open: null).TakesRepository)
+        {
+            return long.MaxValue;
+        }
+
+        DiskSpace disk = DiskSpace.In(layout.Backups);
+        long taken = List(layout).Sum(static backup => backup.Length) + VolumeRepository.Bytes(layout);
+        return Math.Max(taken + disk.FreeBytes - (disk.TotalBytes / 5) - new FileInfo(newest).Length, disk.TotalBytes / 100);
     }
 
     /// <returns>False also if the API server does not tell. The store's backup must not wait for that.</returns>

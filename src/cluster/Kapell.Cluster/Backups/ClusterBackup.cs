@@ -447,6 +447,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         VolumeBackup volumes = new(sections, layout, progress, time)
         {
             Repository = sharesVolumes ? repository : null,
+            SparesDisk = repository is not null,
             Name = parts.Name,
             NeedsPeriod = NeedsPeriod,
         };

@@ -29,6 +29,9 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     /// <summary>Null puts the files into the backup itself.</summary>
     public VolumeRepository? Repository { get; init; }
 
+    /// <summary>True for one of the server's own backups, whose full copies must leave the <see cref="CopyRoom"/>.</summary>
+    public bool SparesDisk { get; init; }
+
     /// <summary>The backup's file name.</summary>
     public string Name { get; init; } = "";
 
@@ -257,6 +260,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     {
         Dictionary<string, VolumeTally> tallies = volumes.ToDictionary(static volume => volume, static _ => new VolumeTally());
         entries = VolumeTally.Count(progress.Follow("saving " + string.Join(" and ", volumes.Select(TitleOf)), entries, stopping), tallies);
+        entries = copy is null && SparesDisk ? CopyRoom.Guard(entries, layout) : entries;
         Dictionary<string, BlobId>? trees = copy?.Write(entries);
         long shared = trees is null ? sections!.Append(Plain(entries, isOneVolume: volumes.Length == 1), stopping) : 0;
         foreach ((string volume, VolumeTally tally) in tallies)

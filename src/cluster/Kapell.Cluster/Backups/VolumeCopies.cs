@@ -14,7 +14,7 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
-    /// <summary>See <see cref="SnapshotReader.Measure"/>. Gives 0 for a copy that is in no repository.</summary>
+    /// <summary>See <see cref="SnapshotReader.Measure"/>. For a copy in a backup itself, its compressed size.</summary>
     public Func<CancellationToken, long> Measure { get; init; } = static _ => 0;
 
     /// <summary>The newest copy that <see cref="Best"/> has passed over for this one, because it is not whole.</summary>
@@ -26,6 +26,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
         new FolderStart([.. "empty\0"u8]),
         new FolderEnd(new FileMetadata(FileType.Folder, 0x1FF, 0, 0, default, default), []), // 0777, as the provisioner's
     ]);
+
+    /// <summary>Stands for the folder that a whole restore has left on this server, for a volume of the backup's server.</summary>
+    public static SavedCopy Restored { get; } = new("restored", default, IsWhole: true, static _ => []);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
     public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at)
@@ -138,5 +141,7 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
         select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
         {
             Backup = backup.File,
+            Measure = _ => backup.Volumes.Values.Select(static other => other.Offset).Where(offset => offset > row.Offset)
+                .Append(file.Length).Min() - row.Offset,
         };
 }

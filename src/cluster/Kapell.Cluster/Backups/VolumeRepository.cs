@@ -72,6 +72,15 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         return isDone;
     }
 
+    /// <summary>The bytes that an early expiry of all snapshots between backups could free.</summary>
+    public static long SpareBytes(ClusterLayout layout, TimeProvider time, CancellationToken stopping) => List(layout).Sum(found =>
+    {
+        using VolumeRepository repository = new(layout, found.Phrase, time, stopping);
+        long BytesKept(DateTimeOffset since, bool isShort) =>
+            repository.Open().BytesOf(repository.PlanExpiry(since, existing: [], isShort).Trees, stopping);
+        return BytesKept(DateTimeOffset.MinValue, isShort: false) - BytesKept(DateTimeOffset.MaxValue, isShort: true);
+    });
+
     /// <summary>The times from which hourly snapshots may stay, to be tried in turn until there is room.</summary>
     public static IEnumerable<DateTimeOffset> ShorterRetentions(TimeSpan keep, DateTimeOffset now)
     {
@@ -94,10 +103,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
             writer.Scrub(pack => (long)(pack.First % ScrubParts) == part, stopping);
         }
 
-        // A node takes no new pods below 15% of free space. A copy must not cause that.
-        DriveInfo disk = new(Folder);
-        bool isOfNode = Directory.Exists(layout.Containerd) && new DriveInfo(layout.Containerd).TotalSize == disk.TotalSize;
-        writer.ReserveMin = isOfNode && disk.AvailableFreeSpace >= disk.TotalSize * 0.15 ? disk.TotalSize / 6 : 0;
+        writer.Reserve = CopyRoom.ReserveIn(Folder, layout);
         return writer.BeginCopy([.. volumes.Select(LastTreeOf).OfType<BlobId>()], stopping);
     }
 
@@ -126,19 +132,8 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
             return false;
         }
 
-        // A backup may have been renamed, so its links count. One that cannot be read may be mended, so its name counts.
-        SnapshotLink[] links = [.. Backups.SelectMany(static backup => backup.Links?.Values ?? Enumerable.Empty<SnapshotLink>())];
-        HashSet<BlobId> linked = [.. links.Select(static link => link.Snapshot)];
-        string[] unreadable = [.. Backups.Where(static b => b.Links is null).Select(static b => SnapshotTags.BackupName + b.Backup)];
-        HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>()),
-            .. existing];
-        List<Snapshot> snapshots = writer.ReadSnapshots();
-        Snapshot[] orphans = [.. snapshots
-            .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
-        Snapshot[] expired = [.. orphans,
-            .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes, isShort)];
+        (Snapshot[] expired, BlobId[] trees) = PlanExpiry(copiesSince, existing, isShort);
         Array.ForEach(expired, writer.Forget);
-        BlobId[] trees = [.. snapshots.Except(expired).Select(static s => s.Tree).Union(links.Select(static link => link.Tree))];
         if (trees.Length == 0)
         {
             FolderTree.Delete(Folder);
@@ -149,6 +144,23 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         }
 
         return true;
+    }
+
+    /// <returns>The snapshots that go, and the trees that stay.</returns>
+    private (Snapshot[] Expired, BlobId[] Trees) PlanExpiry(DateTimeOffset copiesSince, IEnumerable<string> existing, bool isShort)
+    {
+        // A backup may have been renamed, so its links count. One that cannot be read may be mended, so its name counts.
+        SnapshotLink[] links = [.. Backups.SelectMany(static backup => backup.Links?.Values ?? Enumerable.Empty<SnapshotLink>())];
+        HashSet<BlobId> linked = [.. links.Select(static link => link.Snapshot)];
+        string[] unreadable = [.. Backups.Where(static b => b.Links is null).Select(static b => SnapshotTags.BackupName + b.Backup)];
+        HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>()),
+            .. existing];
+        List<Snapshot> snapshots = Open().ReadSnapshots();
+        Snapshot[] orphans = [.. snapshots
+            .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
+        Snapshot[] expired = [.. orphans,
+            .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes, isShort)];
+        return (expired, [.. snapshots.Except(expired).Select(static s => s.Tree).Union(links.Select(static link => link.Tree))]);
     }
 
     private BlobId? LastTreeOf(string volume)

@@ -57,6 +57,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>True if the backup holds files of a volume, or has damage that may hide them.</summary>
     public bool MayHold(string volume) => _mayHideVolumes || Found.Contains(volume);
 
+    /// <summary>True if the folder has files of a volume.</summary>
+    public bool Has(string volume) => VolumeFolder.HasFiles(Path.Combine(folder, volume));
+
     public void Report(TextWriter output)
     {
         Warnings.ForEach(output.WriteLine);
@@ -78,7 +81,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         Faults.AddRange(one.Faults);
         Warnings.AddRange(one.Warnings);
         Warnings.Add(VisibleText.Line($"warning: the newest copy of the volume {volume} is in {Path.GetFileName(earlier.File)}, "
-            + $"of {earlier.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"));
+            + $"of {Show(earlier.Time)}"));
     }
 
     public void Read(VolumeSections sections)
@@ -102,12 +105,17 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
                     Unsaved.Remove(row.Volume);
                     if (Unpack(row.Volume, row.Node is not null, sections.Read(later, scratch: folder)))
                     {
-                        Warnings.Add(VisibleText.Line($"the volume {row.Volume} is as of {later.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"));
+                        Warnings.Add(VisibleText.Line($"the volume {row.Volume} is as of {Show(later.Time)}"));
                     }
                 }
                 else if (row.Offset > 0)
                 {
-                    Unpack(row.Volume, row.Node is not null, sections.Read(row, scratch: folder));
+                    bool isUnpacked = Unpack(row.Volume, row.Node is not null, sections.Read(row, scratch: folder));
+                    if (isUnpacked && At is { } moment && !Failed.Contains(row.Volume) && sections.EndOf(row) is { } end && end > moment)
+                    {
+                        Warnings.Add(VisibleText.Line($"warning: the backup read the volume {row.Volume} until {Show(end)}, so it may have "
+                            + $"later writes than requested. A time before {Show(sections.SavedAt)} takes an earlier copy"));
+                    }
                 }
                 else if (row.HasFailed && IsWanted(row.Volume))
                 {
@@ -220,6 +228,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
             Warnings.Add(VisibleText.Line($"warning: the volume {volume} had files; they are in {kept} until you delete that folder"));
         }
     }
+
+    private static string Show(DateTimeOffset time) => $"{time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z";
 
     private static TreeEntry WithoutData(TreeEntry entry) =>
         entry.WithContent(static content => content.Select(static part => new Extent(part.Offset + part.Data.Length, default)).TakeLast(1));

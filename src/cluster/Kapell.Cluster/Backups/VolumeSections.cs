@@ -29,7 +29,6 @@ internal sealed class VolumeSections : IDisposable
     private readonly string _phrase, _secret;
     private readonly long _tableOffset;
     private SnapshotReader? _repository;
-    private List<Snapshot>? _snapshots;
 
     /// <param name="file">A backup, positioned after its first section.</param>
     public VolumeSections(Stream file, string phrase)
@@ -48,6 +47,8 @@ internal sealed class VolumeSections : IDisposable
     public DateTimeOffset SavedAt { get; init; }
 
     private string RepositoryFolder => Path.Combine(Folder, VolumeRepository.NameOf(_phrase));
+
+    private List<Snapshot> Snapshots => field ??= ListSnapshots();
 
     /// <summary>Writes the table, before the volumes and again after them. Its length depends only on the names.</summary>
     public void WriteTable(IReadOnlyList<VolumeSection> table)
@@ -132,19 +133,27 @@ internal sealed class VolumeSections : IDisposable
     /// <summary>Finds a volume's last whole snapshot up to a time, among those between this backup and the next.</summary>
     public Snapshot? FindLater(VolumeSection section, DateTimeOffset until)
     {
-        using Repository repository = new(RepositoryFolder, _phrase);
-        _snapshots ??= Snapshot.List(repository);
-        Snapshot[] later = [.. _snapshots.Where(s => s.Volume == section.Volume && s.Time > SavedAt && s.Time <= until)];
+        Snapshot[] later = [.. Snapshots.Where(s => s.Volume == section.Volume && s.Time > SavedAt && s.Time <= until)];
         BlobId? own = later.Length > 0 && section.Offset > 0 ? LinkOf(section)?.Snapshot : null;
         Snapshot? last = later.TakeWhile(s => s.IsBetweenBackups() || s.Id == own).LastOrDefault(static s => s.IsWhole());
         return last?.Id == own ? null : last;
     }
+
+    /// <summary>The time at which a section's copy ended; null if it is in no repository.</summary>
+    public DateTimeOffset? EndOf(VolumeSection section) =>
+        LinkOf(section) is { } link ? Snapshots.Find(snapshot => snapshot.Id == link.Snapshot)?.Time : null;
 
     /// <param name="scratch">See <see cref="Spool"/>.</param>
     public IEnumerable<TreeEntry> Read(Snapshot later, string scratch) =>
         (_repository ??= new SnapshotReader(RepositoryFolder, _phrase, scratch)).Read(later.Tree);
 
     public void Dispose() => _repository?.Dispose();
+
+    private List<Snapshot> ListSnapshots()
+    {
+        using Repository repository = new(RepositoryFolder, _phrase);
+        return Snapshot.List(repository);
+    }
 
     private long Append(Action<Stream> write)
     {

@@ -17,19 +17,19 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
     /// <returns>Bytes that are valid until the next call.</returns>
     public ReadOnlyMemory<byte> Read(BlobKey key)
     {
-        ReadOnlyMemory<byte> content = Decrypt(key);
+        ReadOnlyMemory<byte> content = Decrypt(key, needsTag: true);
         Demand(key, BlobId.Of(content.Span));
         return content;
     }
 
     /// <summary>
-    /// The same, but another thread hashes a large blob meanwhile, and the next call or <see cref="Finish"/> reports a mismatch. The cipher
-    /// finds damage on the disk at once; the hash finds a blob that was wrong before it was encrypted.
+    /// The same, but another thread hashes a large blob meanwhile, and the next call or <see cref="Finish"/> reports a mismatch. The hash
+    /// comes from an authenticated tree and proves more than the cipher's tag, so that is checked only before a decompression.
     /// </summary>
     public ReadOnlyMemory<byte> ReadAhead(BlobKey key)
     {
         const int LargeBytes = 64 << 10;
-        ReadOnlyMemory<byte> content = Decrypt(key);
+        ReadOnlyMemory<byte> content = Decrypt(key, needsTag: false);
         if (content.Length < LargeBytes)
         {
             Demand(key, BlobId.Of(content.Span));
@@ -46,12 +46,11 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
     /// <summary>Waits for the hash of the last <see cref="ReadAhead"/>.</summary>
     public void Finish()
     {
-        if (_pending is (BlobKey key, Task<BlobId> hash) && hash.GetAwaiter().GetResult() != key.Id)
+        if (_pending is (BlobKey key, Task<BlobId> hash))
         {
-            throw new InvalidDataException($"the blob {key.Id} is damaged");
+            _pending = null;
+            Demand(key, hash.GetAwaiter().GetResult());
         }
-
-        _pending = null;
     }
 
     /// <summary>Appends a blob of any size.</summary>
@@ -92,7 +91,7 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
 
     private bool IsSmall(PackedBlob blob) => blob.Length <= _stored.Length && blob.Unpacked <= _plain.Length;
 
-    private ReadOnlyMemory<byte> Decrypt(BlobKey key)
+    private ReadOnlyMemory<byte> Decrypt(BlobKey key, bool needsTag)
     {
         (FileStream pack, PackedBlob blob) = Locate(key);
         if (!IsSmall(blob))
@@ -101,7 +100,8 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
         }
 
         pack.ReadExactly(_stored, 0, blob.Length);
-        Memory<byte> content = repository.Key.Open(_stored.AsMemory(0, blob.Length));
+        Memory<byte> stored = _stored.AsMemory(0, blob.Length);
+        Memory<byte> content = needsTag || blob.Unpacked > 0 ? repository.Key.Open(stored) : repository.Key.OpenUnverified(stored);
         return blob.Unpacked > 0 ? _plain.AsMemory(0, _decompressor.Unwrap(content.Span, _plain)) : content;
     }
 

@@ -46,7 +46,7 @@ internal sealed class FileBlocks(BlobWriter blobs, Spool lists, string scratch)
 
     private int Filled => (int)(_length % BlockBytes);
 
-    /// <summary>Reads a file. Each page of zeros becomes a hole. <see cref="BlobReader.Finish"/> must follow the last file.</summary>
+    /// <summary>Reads a file. Each page of zeros becomes a hole. The data are verified only once all are read.</summary>
     public static IEnumerable<Extent> Read(IEnumerable<BlobId> content, BlobReader blobs)
     {
         long offset = 0;
@@ -71,6 +71,7 @@ internal sealed class FileBlocks(BlobWriter blobs, Spool lists, string scratch)
             }
         }
 
+        blobs.Finish();
         yield return new Extent(offset, default);
     }
 

@@ -34,6 +34,9 @@ internal sealed class Repository(string folder, string password) : IDisposable
 
     public ResticKey Key { get; } = new(MasterKey(password));
 
+    /// <summary>Is called after each file that appears or goes: the states that a kill can leave.</summary>
+    public Action? Stepped { get; init; }
+
     /// <summary>Creates what is missing or damaged of the folders, the key file and the config.</summary>
     public void Prepare(DateTimeOffset now)
     {
@@ -113,12 +116,14 @@ internal sealed class Repository(string folder, string password) : IDisposable
     {
         CreateFolder(DurableFile.ParentOf(PathOf(Packs, id)));
         DurableFile.Rename(file, PathOf(Packs, id));
+        Stepped?.Invoke();
     }
 
     public void Delete(string kind, BlobId id)
     {
         File.Delete(PathOf(kind, id));
         DurableFile.SyncName(PathOf(kind, id));
+        Stepped?.Invoke();
     }
 
     /// <summary>Deletes a file that nothing needs any more, and notes that for the repository's copy in a bucket.</summary>
@@ -153,6 +158,7 @@ internal sealed class Repository(string folder, string password) : IDisposable
     {
         BlobId id = BlobId.Of(content);
         DurableFile.Write(PathOf(kind, id), content);
+        Stepped?.Invoke();
         return id;
     }
 

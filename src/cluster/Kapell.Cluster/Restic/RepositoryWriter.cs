@@ -19,9 +19,10 @@ internal sealed class RepositoryWriter : IDisposable
     private readonly IndexFiles _indexFiles;
 
     /// <summary>Creates the repository if it is missing. The caller must keep other writers out.</summary>
-    public RepositoryWriter(string folder, string password, DateTimeOffset now)
+    /// <param name="stepped">See <see cref="Repository.Stepped"/>.</param>
+    public RepositoryWriter(string folder, string password, DateTimeOffset now, Action? stepped = null)
     {
-        _repository = new Repository(folder, password);
+        _repository = new Repository(folder, password) { Stepped = stepped };
         (_index, _indexFiles) = (new BlobIndex(_repository, _repository.Scratch), new IndexFiles(_repository));
         _repository.Prepare(now);
         Directory.CreateDirectory(_repository.Scratch);
@@ -30,8 +31,8 @@ internal sealed class RepositoryWriter : IDisposable
     /// <summary>The number of packs in which this writer has found damage.</summary>
     public int DamagedPacks { get; private set; }
 
-    /// <summary>Free bytes that a copy must leave in any case.</summary>
-    public long ReserveMin { get; set; }
+    /// <summary>Free bytes that a copy must leave.</summary>
+    public long Reserve { get; set; }
 
     /// <summary>True while restic uses the repository. It renews its locks, and ignores those of over 30 minutes.</summary>
     public bool IsInUse(DateTimeOffset now) => _repository.List(Repository.Locks)
@@ -43,7 +44,7 @@ internal sealed class RepositoryWriter : IDisposable
         for (HashSet<BlobId> scrubbed = []; ;)
         {
             _index.Refresh(stopping);
-            SnapshotWriter copy = new(_repository, _index, ReserveMin);
+            SnapshotWriter copy = new(_repository, _index, Reserve);
             HashSet<BlobId> damaged;
             try
             {
@@ -122,6 +123,15 @@ internal sealed class RepositoryWriter : IDisposable
         Remove(damaged, _repository.Delete); // A bucket keeps its intact copy.
         suspects.ForEach(pack => _repository.Delete(Repository.Suspects, pack));
         DamagedPacks += damaged.Count;
+    }
+
+    /// <summary>The stored size of the blobs that these trees need.</summary>
+    public long BytesOf(IEnumerable<BlobId> trees, CancellationToken stopping)
+    {
+        _index.Refresh(stopping);
+        using SpoolTable<BlobKey, bool> used = FindUsed(trees, stopping);
+        return _index.Packs.SelectMany(pack => PackHeader.Read(_repository, pack)).Where(blob => used.Contains(blob.Key))
+            .Sum(static blob => (long)blob.Length);
     }
 
     /// <summary>Deletes the blobs that none of these trees needs. A pack is rewritten once a quarter of it is unused.</summary>

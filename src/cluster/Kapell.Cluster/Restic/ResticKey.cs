@@ -40,15 +40,18 @@ internal sealed class ResticKey : IDisposable
     /// <exception cref="InvalidDataException">The message is damaged, or of another key.</exception>
     public Memory<byte> Open(Memory<byte> message)
     {
-        if (message.Length < Overhead)
-        {
-            throw new InvalidDataException("it is cut off");
-        }
-
-        Begin(message.Span[..NonceBytes]);
-        Decrypt(message.Span[NonceBytes..^TagBytes]);
+        Memory<byte> content = BeginWhole(message);
+        Decrypt(content.Span);
         DemandTag(message.Span[^TagBytes..]);
-        return message[NonceBytes..^TagBytes];
+        return content;
+    }
+
+    /// <summary>Decrypts a message in place, for a caller that compares the plaintext with an authenticated hash.</summary>
+    public Memory<byte> OpenUnverified(Memory<byte> message)
+    {
+        Memory<byte> content = BeginWhole(message);
+        ApplyKeystream(content.Span);
+        return content;
     }
 
     /// <summary>Begins a message that comes in pieces. Only its last piece may end within a block of 16 bytes.</summary>
@@ -114,6 +117,18 @@ internal sealed class ResticKey : IDisposable
         {
             data[at] ^= keystream[at];
         }
+    }
+
+    /// <returns>The ciphertext.</returns>
+    private Memory<byte> BeginWhole(Memory<byte> message)
+    {
+        if (message.Length < Overhead)
+        {
+            throw new InvalidDataException("it is cut off");
+        }
+
+        Begin(message.Span[..NonceBytes]);
+        return message[NonceBytes..^TagBytes];
     }
 
     private void ApplyKeystream(Span<byte> data)

@@ -62,16 +62,16 @@ internal sealed class SnapshotReader : IDisposable
                 };
             }
         }
-
-        Explain("a file", _blobs.Finish);
     }
 
-    /// <summary>Estimates the room that a tree needs, rather too low: a run of equal blocks may be a hole, and hard links share.</summary>
+    /// <summary>Estimates the room that a tree needs, rather too low, because a run of equal blocks may be a hole.</summary>
     public long Measure(BlobId tree, CancellationToken stopping)
     {
         using TreeCursor cursor = new(_blobs, _scratch);
+        using SpoolTable<long, bool> linked = new(_scratch);
+        bool IsFirstName(TreeNode node) => node.LinkNumber == 0 || linked.Set(node.LinkNumber, true);
         long bytes = 0;
-        foreach (TreeNode node in cursor.Survey(tree, enters: static _ => true, stopping).Where(static node => node.LinkNumber == 0))
+        foreach (TreeNode node in cursor.Survey(tree, enters: static _ => true, stopping).Where(IsFirstName))
         {
             (long runs, BlobId? last) = (0, null);
             foreach (BlobId block in cursor.Content)

@@ -24,14 +24,11 @@ internal sealed class SnapshotWriter : IDisposable
     private long _nodeBytes, _levelBytes;
     private bool _isComplete;
 
-    /// <param name="reserveMin">Free bytes that the copy must leave in any case.</param>
-    public SnapshotWriter(Repository repository, BlobIndex index, long reserveMin)
+    /// <param name="reserve">Free bytes that the copy must leave.</param>
+    public SnapshotWriter(Repository repository, BlobIndex index, long reserve)
     {
-        // The store may be on the same disk. A copy takes two thirds of the free space, or all down to a sixth of the disk.
         string scratch = repository.Scratch;
         DriveInfo disk = new(scratch);
-        long reserve = Math.Max(Math.Min(disk.AvailableFreeSpace / 3, disk.TotalSize / 6), Math.Min(disk.TotalSize / 20, 1L << 30));
-        reserve = Math.Max(reserve, reserveMin);
         Spool NewSpool() => new(scratch) { Room = Math.Max(BlobWriter.BlockBytes, (disk.AvailableFreeSpace - reserve) / 4) };
         (_repository, _index, _earlierPacks, _blobs) = (repository, index, [.. index.Packs], new BlobWriter(repository, index, reserve));
         (_lists, _runs, _json) = (NewSpool(), NewSpool(), NewSpool());

@@ -81,11 +81,15 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
         List<string> lines = [];
         foreach (LocalClaim claim in BackupReplay.Claims(store).Where(static claim => claim.IsProvisioned))
         {
-            Snapshot? best = all.Where(s => s.Volume == claim.Volume && s.Time <= at)
-                .MaxBy(s => (own.Any(mirror => mirror.Has(s)), s.IsWhole(), s.Time));
-            chosen.AddRange(best is null ? [] : [best]);
-            lines.Add(VisibleText.Line(best is null ? $"the bucket has no files of {claim}"
-                : $"{claim} is as of {KubeTime.Format(best.Time)}{(best.IsWhole() ? "" : " (incomplete, or not of one moment)")}"));
+            Snapshot[] past = [.. all.Where(s => s.Volume == claim.Volume && s.Time <= at)];
+            if (past.MaxBy(s => (own.Any(mirror => mirror.Has(s)), s.IsWhole(), s.Time)) is not { } best)
+            {
+                lines.Add(VisibleText.Line($"the bucket has no files of {claim}"));
+                continue;
+            }
+
+            chosen.Add(best);
+            lines.Add(VisibleText.Line($"{claim} is as of {KubeTime.Format(best.Time)}{RemarkOn(best, past)}"));
         }
 
         foreach (RepositoryMirror mirror in mirrors.Values.Where(mirror => chosen.Exists(mirror.Has)))
@@ -130,6 +134,18 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
         }
 
         FolderTree.Delete(Folder);
+    }
+
+    private static string RemarkOn(Snapshot chosen, Snapshot[] all)
+    {
+        const string Flawed = "incomplete, or not of one moment";
+        if (!chosen.IsWhole())
+        {
+            return $" ({Flawed})";
+        }
+
+        Snapshot? newer = all.Where(s => !s.IsWhole() && s.Time > chosen.Time).MaxBy(static s => s.Time);
+        return newer is null ? "" : $"; restic can restore the copy of {KubeTime.Format(newer.Time)}, which is {Flawed}";
     }
 
     private static async Task AnnotateAsync(KubeClient client, KubeObject volume, JsonObject marks, CancellationToken stopping) =>

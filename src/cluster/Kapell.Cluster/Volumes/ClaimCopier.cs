@@ -13,17 +13,18 @@ namespace Kapell.Cluster.Volumes;
 
 /// <summary>A server's duty that copies the claims with a <see cref="CopyPeriod"/> between backups, and reports its copies.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClient<KubeClient> api, BackupKeeper backups, TimeProvider time)
+internal sealed class ClaimCopier(
+    ClusterLayout layout, string server, KeptClient<KubeClient> api, BackupKeeper backups, Action<string> say, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(2), MakeRoomEvery = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(2);
 
     /// <summary>The claims that each server of this process finds exposed for too long.</summary>
     private static readonly ConcurrentDictionary<string, string[]> Exposed = Observed();
 
     /// <summary>When the last copy of each volume began and ended, as timestamps, and its fault.</summary>
     private readonly Dictionary<string, (long Began, long Ended, string? Fault)> _attempts = [];
-    private long _expired = time.GetTimestamp();
+    private readonly CopyExpiry _expiry = new(layout, () => DiskSpace.In(layout.Backups), say, time);
 
     /// <exception cref="UpException">A claim's last copy has failed, or its annotation is invalid.</exception>
     public async Task RunRoundAsync(CancellationToken stopping)
@@ -113,20 +114,8 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClien
             backups.HastenBackup();
         }
 
-        if (time.GetElapsedTime(_expired) >= (IsDiskShort() ? MakeRoomEvery : SnapshotTags.Span))
-        {
-            _expired = time.GetTimestamp();
-            VolumeRepository.Expire(layout, time, stopping);
-            IEnumerable<DateTimeOffset> shorter = VolumeRepository.ShorterRetentions(BackupSettings.Of(layout).Keep, time.GetUtcNow());
-            foreach (DateTimeOffset since in shorter.TakeWhile(_ => IsDiskShort()))
-            {
-                VolumeRepository.Expire(layout, time, stopping, since);
-            }
-        }
+        _expiry.RunIfDue(stopping);
     }
-
-    /// <summary>True below a fifth of free space. Below 15%, a node takes no new pods.</summary>
-    private bool IsDiskShort() => new DriveInfo(layout.Backups) is var disk && disk.AvailableFreeSpace < disk.TotalSize / 5;
 
     private async Task ReportAsync(ClaimReport[] claims, KubeClient client, CancellationToken stopping)
     {

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -40,17 +41,19 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
     public static LocalClaim Find(IEnumerable<LocalClaim> all, string name) =>
         all.FirstOrDefault(claim => claim.Name == name && claim.IsProvisioned)
         ?? throw new UpException($"there is no claim {name} with a local-path volume",
-            "kapell volumes lists them; kapell restore --only brings a deleted claim back");
+            "kapell volumes lists them; kapell restore --help shows how --only brings a deleted claim back");
 
-    /// <summary>Finds the claims that are tied to one by their pods.</summary>
+    /// <summary>Finds the claims that are tied to one by their pods, also by those that a Deployment or CronJob will create.</summary>
     public static async Task<ClaimGroup> OfAsync(
         KubeClient client, LocalClaim first, IEnumerable<LocalClaim> all, CancellationToken stopping)
     {
         IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, KeyOf(first.Name).Namespace, stopping)).Items;
+        List<string[]> planned = await ListPlannedAsync(client, KeyOf(first.Name).Namespace, stopping);
         for (ClaimGroup group = new([first], []); ;)
         {
             KubeObject[] users = [.. pods.Where(pod => !HasFinished(pod) && group.IsUsedBy(pod))];
-            IEnumerable<string> used = users.SelectMany(static pod => ClaimsOf(pod).Except(EphemeralOf(pod)));
+            IEnumerable<string> used = users.SelectMany(static pod => ClaimsOf(pod).Except(EphemeralOf(pod)))
+                .Concat(planned.Where(names => group.Claims.Any(claim => names.Contains(claim.Name))).SelectMany(static names => names));
             LocalClaim[] claims = [.. group.Claims.Union(all.IntersectBy(used, static claim => claim.Name))];
             if (claims.Length == group.Claims.Count || users.SelectMany(EphemeralOf).Contains(first.Name))
             {
@@ -70,6 +73,17 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
         [.. (await client.ListAsync(Resources.Pods, Namespace, stopping)).Items.Where(IsUsedBy)];
 
     public override string ToString() => string.Join(" and ", Claims.Select(static claim => claim.Name));
+
+    /// <summary>Lists the claims of each pod template, because a workload may have no pod at present.</summary>
+    private static async Task<List<string[]>> ListPlannedAsync(KubeClient client, string space, CancellationToken stopping)
+    {
+        IEnumerable<JsonElement> templates = (await client.ListAsync(Resources.Deployments, space, stopping)).Items
+            .Select(static deployment => deployment.Spec.Get("template"))
+            .Concat((await client.ListAsync(Resources.CronJobs, space, stopping)).Items
+                .Select(static job => job.Spec.Get("jobTemplate", "spec").Get("template")));
+        return [.. templates.Select(template => template.Get("spec").Items("volumes")
+            .Select(volume => $"{space}/{volume.Get("persistentVolumeClaim").Text("claimName")}").ToArray())];
+    }
 
     private static IEnumerable<string> EphemeralOf(KubeObject pod) =>
         pod.Spec.Items("volumes").Where(static v => v.Has("ephemeral")).Select(v => $"{pod.Namespace}/{pod.Name}-{v.Text("name")}");

@@ -26,14 +26,17 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     public Action<string>? Progress { get; init; }
 
     /// <summary>Checks that the claim's node can take files, and that its pods would come back.</summary>
-    public async Task<ClaimGroup> CheckAsync(LocalClaim claim, SavedCopy copy, bool stopsPods, CancellationToken stopping)
+    /// <returns>The claim with its pods, and whether the node then has room to keep the present files.</returns>
+    public async Task<(ClaimGroup Group, bool KeepsFiles)> CheckAsync(
+        LocalClaim claim, SavedCopy copy, bool stopsPods, CancellationToken stopping)
     {
+        bool keepsFiles;
         try
         {
-            // The present size stands for a copy's that is unknown. With less than a tenth free, a node takes no pods.
             VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
-            long bytes = copy.Measure(stopping) is > 0 and var known ? known : usage.Bytes;
-            if (bytes > 0 && usage.DiskFree - bytes < usage.DiskBytes / 10)
+            long bytes = copy.Measure(stopping);
+            keepsFiles = usage.DiskFree - bytes >= DeletedVolumeSweeper.ReserveOf(usage.DiskBytes);
+            if (bytes > 0 && usage.DiskFree - bytes < CopyRoom.NeededByNode(usage.DiskBytes))
             {
                 throw new UpException($"the disk of {claim.Node} has too little room for another {bytes >> 20} MiB",
                     "make room there, or delete the claim's files first");
@@ -51,7 +54,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
             HeldClaims.RefuseIrreplaceable(pod);
         }
 
-        return group;
+        return (group, keepsFiles);
     }
 
     /// <summary>Replaces a claim's files. Its node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>

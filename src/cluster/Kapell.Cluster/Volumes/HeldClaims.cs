@@ -29,6 +29,9 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     /// <remarks>Null if nothing is copied, as between nodes that share one folder.</remarks>
     public string? Receiver { get; init; }
 
+    /// <summary>The claims whose files the <see cref="Receiver"/> had before, and must not set aside.</summary>
+    public IReadOnlySet<LocalClaim> InPlace { get; init; } = new HashSet<LocalClaim>();
+
     /// <exception cref="UpException">A hold would stop the pod, and it might not come back.</exception>
     public static void RefuseIrreplaceable(KubeObject pod)
     {
@@ -47,7 +50,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     {
         foreach (LocalClaim claim in group.Claims)
         {
-            string? oldCopy = Receiver == claim.Node ? null : Receiver;
+            string? oldCopy = Receiver == claim.Node || InPlace.Contains(claim) ? null : Receiver;
             if (!await TryTieAsync(claim, isOwn: static _ => true, claim.Node, Id, oldCopy, stopping))
             {
                 throw TakenOver(claim);

@@ -65,6 +65,12 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
     {
         KubeObject[] placed = [.. moving.Where(static pod => !pod.IsDeleting)];
         KubeObject[] present = [.. _others.Where(pod => pod.Spec.Text("nodeName") == node.Name)];
+        HostPort[] taken = [.. present.SelectMany(static pod => HostPort.Of(pod.Spec))];
+        if (placed.SelectMany(static pod => HostPort.Of(pod.Spec)).Where(p => taken.Any(p.ConflictsWith)).ToArray() is [var port, ..])
+        {
+            return $"its host port {port.Port} is taken";
+        }
+
         Dictionary<string, Quantity> allocatable = PodAmounts.Read(node.Status.Get("allocatable"));
         foreach (string resource in placed.SelectMany(static pod => PodAmounts.OnNode(pod).Keys).Distinct())
         {

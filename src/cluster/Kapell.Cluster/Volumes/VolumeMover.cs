@@ -21,15 +21,24 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
     /// <summary>The bytes that the target gets.</summary>
     public long Bytes { get; init; }
 
+    /// <summary>The copies on other running servers that are much newer than this server's.</summary>
+    public IReadOnlyList<PlacedCopy> NewerElsewhere { get; init; } = [];
+
+    /// <summary>The claims whose files the target has already.</summary>
+    public HashSet<LocalClaim> InPlace => [.. Copies.Where(static copy => copy.Value == SavedCopy.Restored).Select(static c => c.Key)];
+
     public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
         Copies.GetValueOrDefault(claim) switch
         {
             null when claim.Node == Target => $"{claim.Name} stays on {Target}",
             null => $"{claim.Name} goes from {claim.Node} to {Target}",
             var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
+            var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
+                + $"volumes/{claim.Volume}, as from a restore; what was written on {claim.Node} since that backup is lost",
             var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
                 + copy.OfferNewer(claim.Name, now),
-        }));
+        })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
+            $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")));
 }
 
 /// <summary>Moves local-path volumes to other nodes: from their node if it lives, else from this server's newest copy.</summary>
@@ -41,10 +50,16 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     private static readonly TimeSpan DeathShowsWithin = TimeSpan.FromSeconds(70);
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), MeasureMax = TimeSpan.FromMinutes(5);
 
+    /// <summary>More than the copies of two servers differ by at the shortest period.</summary>
+    private static readonly TimeSpan MuchNewer = TimeSpan.FromMinutes(2);
+
     private readonly NodeVolumes _nodes = new(client, layout, time);
     private readonly VolumeCopies _copies = new(layout, time);
     private readonly Dictionary<string, bool> _isLost = [];
     private readonly List<VolumeMove> _planned = [];
+
+    /// <summary>The node of this server.</summary>
+    public required string Server { get; init; }
 
     /// <summary>The node that is being removed. Only such a node counts as lost, because another may come back with newer files.</summary>
     public string? Leaving { get; init; }
@@ -99,7 +114,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
-        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes };
+        VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = await FindNewerAsync(copies, stopping) };
+        if (move.InPlace.Count > 0 && (target ??= Server) != Server)
+        {
+            throw new UpException($"only {Server} has files of {group}", $"move it to {Server} first");
+        }
+
+        Dictionary<LocalClaim, KubeObject> sent = group.Claims.Except(move.InPlace).ToDictionary(static c => c, c => volumes[c]);
+        move = move with { Target = await ChooseAsync(group, sent, target, bytes, stopping) };
         _planned.Add(move);
         return move;
     }
@@ -112,12 +134,13 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         {
             LostNodes = move.Copies.Keys.Select(static claim => claim.Node).ToHashSet(),
             Receiver = SharesFolder ? null : move.Target,
+            InPlace = move.InPlace,
         };
         LocalClaim[] moving = [.. move.Group.Claims.Where(claim => claim.Node != move.Target)];
         try
         {
             await (moving.Length > 0 ? held.HoldAsync(stopping) : held.TakeOverAsync(stopping));
-            foreach (LocalClaim claim in SharesFolder ? [] : moving)
+            foreach (LocalClaim claim in SharesFolder ? [] : moving.Except(move.InPlace))
             {
                 await CopyAsync(claim, move, held.Id, scratch, stopping);
             }
@@ -145,11 +168,36 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             return copy;
         }
 
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)))
+        {
+            return SavedCopy.Restored;
+        }
+
         return AllowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
             ? SavedCopy.Empty
             : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
                 $"start {claim.Node}, or try a server that kapell volumes names. With kapell remove {claim.Node} --move-volumes "
                     + "--abandon-volumes, the claim starts empty");
+    }
+
+    private async Task<List<PlacedCopy>> FindNewerAsync(Dictionary<LocalClaim, SavedCopy> chosen, CancellationToken stopping)
+    {
+        List<PlacedCopy> newer = [];
+        foreach (ClaimReport report in chosen.Count == 0 ? [] : await CopyReports.ListAsync(client, layout, Server, own: [], stopping))
+        {
+            IEnumerable<PlacedCopy> others = !chosen.TryGetValue(report.Claim, out SavedCopy? own) ? []
+                : report.Copies.Where(copy => copy.Place != CopyReports.Bucket && copy.Time - own.Time > MuchNewer);
+            foreach (PlacedCopy copy in others)
+            {
+                if ((await client.FindAsync(Resources.Nodes, new ObjectKey("", copy.Place), stopping))?.IsReady() == true)
+                {
+                    newer.Add(copy);
+                    break;
+                }
+            }
+        }
+
+        return newer;
     }
 
     private async Task CopyAsync(LocalClaim claim, VolumeMove move, string hold, string scratch, CancellationToken stopping)
@@ -189,7 +237,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             $"{claim.Node} is Ready, but gives no files", upgrade, async () =>
         {
             KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", claim.Node), stopping);
-            (VolumeUsage? disk, string fault) = node is null ? (null, "") : await AskAsync(claim.Node, stopping);
+            bool isGone = node is null || await IsReplacedAsync(node, stopping);
+            (VolumeUsage? disk, string fault) = isGone ? (null, "") : await AskAsync(claim.Node, stopping);
             isLost = disk is null;
             if (isLost && node is not null && node.Condition("Ready").Text("status") != "Unknown")
             {
@@ -207,6 +256,15 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 : null;
         }, stopping);
         return _isLost[claim.Node] = isLost;
+    }
+
+    /// <summary>True for a silent node whose address a Ready one has taken. That one would answer in its place.</summary>
+    private async Task<bool> IsReplacedAsync(KubeObject node, CancellationToken stopping)
+    {
+        static string EndpointOf(KubeObject node) =>
+            $"{node.Status.Items("addresses").FirstOrDefault().Text("address")} {node.Status.Get("daemonEndpoints")}";
+        return node.Condition("Ready").Text("status") == "Unknown" && (await client.ListAsync(Resources.Nodes, "", stopping)).Items
+            .Any(other => other.IsReady() && EndpointOf(other) == EndpointOf(node));
     }
 
     private async Task<(VolumeUsage? Disk, string Fault)> AskAsync(string node, CancellationToken stopping)
@@ -247,6 +305,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
     }
 
+    /// <param name="volumes">The group's volumes whose files must be sent.</param>
     private async Task<string> ChooseAsync(ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target,
         long bytes, CancellationToken stopping)
     {
@@ -262,9 +321,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             long free = disk is null ? 0 : disk.DiskFree - bytes - _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
             if (disk is not null)
             {
-                // With less than a tenth free, a node evicts its pods.
-                why = bytes > 0 && free < disk.DiskBytes / 10 ? $"its disk has too little room for {bytes >> 20} MiB"
-                    : await FindForeignFolderAsync(group, volumes, node.Name, stopping);
+                why = bytes > 0 && free < CopyRoom.NeededByNode(disk.DiskBytes) ? $"its disk has too little room for {bytes >> 20} MiB"
+                    : await FindForeignFolderAsync(volumes, node.Name, stopping);
             }
 
             if (why is null)
@@ -283,7 +341,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 "mend that, or add a node with kapell invite; kubectl get nodes lists them");
         }
 
-        // Without pods it is unknown which claims belong together, so those of a namespace stay together.
+        // Claims that no pod uses may still belong together, as a stopped StatefulSet's do, so those of a namespace get one node.
         bool HasRelative(string node) => group.Claims.Any(claim => claim.Node == node) || (group.Pods.Count == 0
             && _planned.Exists(move => move.Target == node && move.Group.Pods.Count == 0 && move.Group.Namespace == group.Namespace));
         return choices.MaxBy(choice => (HasRelative(choice.Node), choice.Free)).Node;
@@ -306,14 +364,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
     /// <summary>A folder that no move has left there may be the volume itself, on a disk that the nodes share.</summary>
     private async Task<string?> FindForeignFolderAsync(
-        ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string node, CancellationToken stopping)
+        IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string node, CancellationToken stopping)
     {
-        foreach (LocalClaim claim in SharesFolder ? [] : group.Claims.Where(claim => claim.Node != node))
+        foreach (LocalClaim claim in SharesFolder ? [] : volumes.Keys.Where(claim => claim.Node != node))
         {
             bool mayBeOwn = VolumeHold.Of(volumes[claim]) is not null || VolumeHold.HasOldCopyOn(volumes[claim], node);
             if (!mayBeOwn && await _nodes.LookAsync(claim with { Node = node }, stopping) == VolumeContent.Files)
             {
-                return $"it has files in volumes/{claim.Volume} already";
+                return $"it has files in volumes/{claim.Volume} already, which you must move away if they are an old copy";
             }
         }
 

@@ -22,11 +22,18 @@ internal sealed class DeletedVolumeSweeper(
     private readonly Dictionary<long, long> _failedAt = []; // timestamps, by the deletion's number
     private Dictionary<string, long> _sizes = []; // bytes, by path
     private Dictionary<string, long> _expiredAt = []; // timestamps, by path
+    private bool _hasBegun;
 
     public string Name => "local-path-deleted";
 
     /// <summary>Is told of each volume that is erased before its time.</summary>
     public Action<string>? OnErasedEarly { get; init; }
+
+    /// <summary>Frees other room, before the first round.</summary>
+    public Action? AtStart { get; init; }
+
+    /// <summary>The free bytes below which deleted volumes are erased early.</summary>
+    public static long ReserveOf(long diskBytes) => Math.Max(diskBytes / 6, Math.Clamp(diskBytes / 4, ReserveMin, ReserveMax));
 
     public Task RunAsync(CancellationToken stopping)
     {
@@ -37,8 +44,16 @@ internal sealed class DeletedVolumeSweeper(
     /// <summary>Asks for a round. Without deleted volumes, no timer runs.</summary>
     public void Wake() => _queue.Add(DeletedVolumes.FolderName);
 
-    public Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation) =>
-        Task.FromResult(new ReconcileResult(Sweep(cancellation)));
+    public Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
+    {
+        if (!_hasBegun)
+        {
+            _hasBegun = true; // A failure is logged once, and must not hold up the sweeps.
+            AtStart?.Invoke();
+        }
+
+        return Task.FromResult(new ReconcileResult(Sweep(cancellation)));
+    }
 
     /// <returns>The pause until the next round; null if no deleted volume is left.</returns>
     public TimeSpan? Sweep(CancellationToken stopping)
@@ -121,7 +136,7 @@ internal sealed class DeletedVolumeSweeper(
             return -1;
         }
 
-        long reserve = Math.Max(disk.CapacityBytes / 6, Math.Clamp(disk.CapacityBytes / 4, ReserveMin, ReserveMax));
+        long reserve = ReserveOf(disk.CapacityBytes);
         bool isErasingUseless = disk.AvailableBytes < reserve && AreTiny(deleted.List());
         return disk.AvailableBytes - (isErasingUseless ? ReserveMin : reserve);
     }

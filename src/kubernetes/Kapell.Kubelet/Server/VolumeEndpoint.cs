@@ -26,6 +26,25 @@ internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer
 {
     private static readonly ConcurrentDictionary<string, bool> Receiving = new(StringComparer.Ordinal); // the staging folders in use
 
+    /// <summary>Deletes the parts of volumes that an earlier kubelet was receiving when it ended.</summary>
+    public static void DeleteUnfinished(string root)
+    {
+        foreach (string staging in Directory.Exists(root) ? Directory.GetDirectories(root, ".receiving-pvc-*") : [])
+        {
+            if (Receiving.TryAdd(staging, true))
+            {
+                try
+                {
+                    FolderTree.Delete(staging);
+                }
+                finally
+                {
+                    Receiving.TryRemove(staging, out _);
+                }
+            }
+        }
+    }
+
     public static bool IsName(string volume) =>
         volume.StartsWith("pvc-", StringComparison.Ordinal) && volume.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-');
 

@@ -365,6 +365,11 @@ public sealed class BackupCommandTests : IAsyncLifetime
         clock.Jump(TimeSpan.FromMinutes(1));
         await keeper.CopyIfDueAsync(None);
         Assert.Single(objects);
+
+        // A restore as of a time needs the log, so its beginning does not wait for the usual ten minutes.
+        await keeper.ExtendLogAsync(None);
+        await keeper.CopyIfDueAsync(None);
+        Assert.Single(objects.Keys, static name => name.EndsWith(".log", StringComparison.Ordinal));
     }
 
     [Fact]

@@ -23,10 +23,14 @@ public sealed class NodeFitTests
     [InlineData(Apart, "", "the pod db-0 must not run beside db-1")]
     [InlineData(""" "containers": [{"resources": {"requests": {"memory": "1Gi"}}}] """, "", null)]
     [InlineData(""" "containers": [{"resources": {"requests": {"memory": "2Gi"}}}] """, "", "it has too little memory left")]
+    [InlineData(""" "containers": [{"ports": [{"hostPort": 80}]}] """, "", "its host port 80 is taken")]
+    [InlineData(""" "containers": [{"ports": [{"hostPort": 81}]}] """, "", null)]
     public void A_volume_goes_only_where_its_pods_can_run(string pod, string node, string? refusal)
     {
         KubeObject moving = Pod("db-0", pod);
-        KubeObject present = Pod("db-1", """ "nodeName": "two", "containers": [{"resources": {"requests": {"memory": "1Gi"}}}] """);
+        KubeObject present = Pod("db-1", """
+            "nodeName": "two", "containers": [{"ports": [{"hostPort": 80}], "resources": {"requests": {"memory": "1Gi"}}}]
+            """);
         KubeObject target = KubeObject.From(JsonNode.Parse($$"""
             {"metadata": {"name": "two", "labels": {"host": "two"} }, "spec": { {{node}} },
              "status": {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "2Gi"} } }

@@ -1,6 +1,7 @@
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
+using Kapell.Cluster.Volumes;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
@@ -191,8 +192,11 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         await SaveAsync();
         Assert.Equal(8, await UploadAsync());
 
+        // The retention does not count a downtime, so the bucket keeps that backup, and its files with it.
         _clock.Jump(TimeSpan.FromDays(8));
         await SaveAsync();
+        Assert.Equal(8, await UploadAsync());
+        Assert.True(objects.Remove("one-" + Path.GetFileName(first)));
         Assert.Equal(4, await UploadAsync());
 
         // A pack that is damaged before its upload stays out, and the next backup replaces it.
@@ -247,6 +251,92 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         Assert.False(Directory.Exists(Layout.UsualBackups));
     }
 
+    [Theory]
+    [InlineData(50, 100, long.MaxValue, 5, "")]
+    [InlineData(10, 100, long.MaxValue, 1, "less than a fifth")]
+    [InlineData(1000, 10_000, long.MaxValue, 5, "")] // Other files fill this disk.
+    [InlineData(50, 100, 3 * MiB, 1, "--backup-size")]
+    public async Task Copies_between_backups_go_early_if_that_makes_room(long free, long total, long bytesMax, int left, string reason)
+    {
+        await _server.StartAsync();
+        new BackupSettings { BytesMax = bytesMax }.Save(Layout);
+        _clock.Jump(TimeSpan.FromMinutes(65 - _clock.GetUtcNow().Minute));
+        List<string> said = [];
+        CopyExpiry expiry = new(Layout, () => new DiskSpace("", free * MiB, total * MiB), said.Add, _clock);
+        BackupSettings.EnsureFolder(Layout);
+        for (int i = 0; i < 5; i++)
+        {
+            _clock.Jump(TimeSpan.FromMinutes(2));
+            Write("table", 2 * MiB);
+            using VolumeRepository repository = new(Layout, BackupPhrase.Ensure(Layout), _clock, None);
+            using SnapshotWriter copy = repository.BeginCopy(["pvc-a"]);
+            BlobId tree = copy.Write(TreeWalker.Read(Layout.Volumes, "pvc-a").Prepend(new VolumePart("pvc-a")))["pvc-a"];
+            repository.AddSnapshot(tree, "pvc-a", "one", [], backup: null);
+        }
+
+        expiry.RunIfDue(None);
+
+        SavedCopy[] copies = [.. new VolumeCopies(Layout, _clock).Of("pvc-a")];
+        Assert.Equal((left, 2 * left), (copies.Length, StoredMiB));
+        Assert.InRange(_clock.GetUtcNow() - copies.Max(static copy => copy.Time), TimeSpan.Zero, TimeSpan.FromMinutes(1));
+        Assert.Contains(reason, string.Concat(said), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(900, true, 166)]
+    [InlineData(160, true, 155)]
+    [InlineData(140, true, 50)]
+    [InlineData(300, false, 100)]
+    public void A_copy_always_has_some_room_and_causes_no_disk_pressure(long free, bool isOfNode, long reserve) =>
+        Assert.Equal(reserve, CopyRoom.ReserveOf(free, total: 1000, isOfNode));
+
+    [Fact]
+    public async Task Full_copies_for_a_locked_bucket_do_not_fill_the_disk()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "needs root");
+        await _server.StartAsync();
+        await TestProcess.RunAsync("bash", "-ec", "mkdir $0; mount -t tmpfs -o size=60m tmpfs $0", _folder.PathOf("small"));
+        try
+        {
+            new BackupSettings { Folder = _folder.PathOf("small/backups") }.Save(Layout);
+            File.WriteAllText(Layout.ConfFile(BackupCopies.SettingsName), """{"place":"https://s3.test/b","lockDays":"30"}""");
+            BackupKeeper keeper = new(Layout, "one", _server.Options.EtcdPort, static _ => { }, _clock) { WithVolumes = true };
+            async Task<string> SaveAsync(bool fits)
+            {
+                _clock.Jump(TimeSpan.FromHours(6));
+                Assert.Equal(fits, await Record.ExceptionAsync(() => keeper.SaveIfDueAsync(None)) is null);
+                Assert.InRange(DiskSpace.In(Layout.Backups).FreeBytes, 8 * MiB, 60 * MiB);
+                return BackupKeeper.List(Layout)[0].FullName;
+            }
+
+            for (int i = 0; i < 9; i++)
+            {
+                Write("table", 8 * MiB);
+                await GeneratedTree.AssertSameAsync(Volume, Restore(await SaveAsync(fits: true)));
+            }
+
+            Write("photos", 50 * MiB);
+            Assert.Contains("could not be saved", Assert.Single(TryRestore(await SaveAsync(fits: false), _folder.PathOf("none")).Faults));
+        }
+        finally
+        {
+            await TestProcess.RunAsync("umount", "--lazy", _folder.PathOf("small"));
+        }
+    }
+
+    [Fact]
+    public async Task A_restore_warns_of_a_volume_that_was_read_after_the_requested_time()
+    {
+        await _server.StartAsync();
+        Write("table", MiB);
+        string backup = await SaveAsync();
+        VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = _clock.GetUtcNow().AddHours(-1) };
+
+        ClusterBackup.Extract(backup, BackupPhrase.Ensure(Layout), null, restore);
+
+        Assert.Contains("later writes than requested", Assert.Single(restore.Warnings), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Snapshots_between_backups_thin_out_but_the_last_whole_one_stays()
     {
@@ -283,14 +373,15 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task The_size_of_a_copy_leaves_out_its_holes()
+    public async Task The_size_of_a_copy_leaves_out_holes_and_second_names()
     {
         await _server.StartAsync();
         Write("table", 3 * MiB);
         await TestProcess.RunAsync("truncate", "-s", "500M", Path.Combine(Volume, "sparse"));
+        await TestProcess.RunAsync("ln", Path.Combine(Volume, "table"), Path.Combine(Volume, "again"));
         await SaveAsync();
 
-        Assert.InRange(Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-a")).Measure(None), 3 * MiB, 6 * MiB);
+        Assert.InRange(Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-a")).Measure(None), 3 * MiB, 5 * MiB);
     }
 
     [Fact]
