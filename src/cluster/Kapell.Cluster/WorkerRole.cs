@@ -115,7 +115,7 @@ internal sealed class WorkerRole(
 
     public override async Task RenewAsync(CancellationToken stopping)
     {
-        if (BothCertificates.Where(_certificates.IsOld).ToArray() is [_, ..] old)
+        if (BothCertificates.Where(name => _certificates.IsOld(name) || _certificates.IsEarly(name)).ToArray() is [_, ..] old)
         {
             await ReplaceCertificatesAsync(old, stopping);
             Parts.Say($"certificates renewed: {string.Join(", ", old)}");

@@ -20,6 +20,9 @@ public sealed class TrustAnchors(X509Certificate2Collection anchors)
 
     private const X509ChainStatusFlags Unanchored = X509ChainStatusFlags.UntrustedRoot | X509ChainStatusFlags.PartialChain;
 
+    /// <summary>Gives the time at which <see cref="Configure"/> judges a chain that the system refuses; null takes the system's.</summary>
+    public Func<DateTimeOffset>? Clock { get; init; }
+
     /// <summary>Reads a bundle from PEM text.</summary>
     /// <exception cref="CryptographicException">A certificate is malformed.</exception>
     public static TrustAnchors FromPem(string pem)
@@ -51,7 +54,7 @@ public sealed class TrustAnchors(X509Certificate2Collection anchors)
 
             // The exception's message reaches the caller; a false result would lose the reason.
             string? fault = !errors.HasFlag(SslPolicyErrors.RemoteCertificateChainErrors) ? null
-                : Describe(Verify(certificate, chain?.ChainPolicy.ExtraStore, ServerUsage));
+                : Describe(Verify(certificate, chain?.ChainPolicy.ExtraStore, ServerUsage, Clock?.Invoke().UtcDateTime));
             if (serverName.Length > 0 ? !certificate.MatchesHostname(serverName)
                 : errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch))
             {

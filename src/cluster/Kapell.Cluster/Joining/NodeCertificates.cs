@@ -41,6 +41,9 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
     public bool IsOld(string name) => Read(name) is { } certificate
         && time.GetUtcNow().UtcDateTime > certificate.NotAfter.ToUniversalTime() - ((certificate.NotAfter - certificate.NotBefore) / 3);
 
+    /// <summary>True if the certificate is not valid yet, as after a clock was set back.</summary>
+    public bool IsEarly(string name) => Read(name) is { } certificate && certificate.NotBefore > time.GetUtcNow().AddMinutes(1);
+
     /// <summary>The host names and addresses that a certificate is for.</summary>
     public IReadOnlyList<string> NamesOf(string name) => Read(name) is { } certificate ? CertificateNames.Of(certificate) : [];
 

@@ -23,7 +23,7 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
             return AuthenticationResult.NotMine;
         }
 
-        if ((shown.Fault ?? _dates.DateFaultOf(shown.Certificate)) is { } fault)
+        if ((shown.Fault ?? (IsOfEarlyNode(shown) ? null : _dates.DateFaultOf(shown.Certificate))) is { } fault)
         {
             return AuthenticationResult.Fail(fault);
         }
@@ -43,4 +43,12 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
             ? AuthenticationResult.NotMine
             : AuthenticationResult.Of(new UserInfo { Name = subject.CommonName, Groups = [.. subject.Organizations] });
     }
+
+    /// <summary>
+    /// True for a node's certificate from a clock that was ahead. Unlike upstream this accepts it, or the node could not ask for another.
+    /// Removals go by that date, so the name of a removed node gets no such favour.
+    /// </summary>
+    private bool IsOfEarlyNode(CallerCertificate shown) => time.GetUtcNow() < shown.Certificate.NotBefore
+        && shown.Subject.CommonName.StartsWith(RemovedNodes.NodePrefix, StringComparison.Ordinal)
+        && removed?.WasNeverRemoved(shown.Subject.CommonName[RemovedNodes.NodePrefix.Length..]) == true;
 }

@@ -38,6 +38,10 @@ internal sealed class RemovedNodes
     /// <summary>Follows the ConfigMap; returns only by cancellation.</summary>
     public Task RunAsync(CancellationToken stopping) => _mirror.RunAsync(stopping);
 
+    /// <summary>False also while the list is unknown.</summary>
+    public bool WasNeverRemoved(string node) =>
+        _mirror.Synced.IsCompleted && !DamagedKeys().Contains(KeyText) && TimeOf(_mirror.Find(Key), node).Length == 0;
+
     /// <summary>Checks a client certificate. A node's request gets the feature <see cref="Revocation"/>.</summary>
     /// <returns>Why the certificate is refused, or null.</returns>
     public async ValueTask<string?> FaultOfAsync(

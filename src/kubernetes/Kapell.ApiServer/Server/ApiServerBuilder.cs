@@ -512,7 +512,7 @@ internal static class ApiServerBuilder
         }
 
         AdmissionChain admission = new(parts.Admission);
-        KubeletTransport transport = new(context.Options, context.Network);
+        KubeletTransport transport = new(context.Options, context.Network) { Clock = context.Time.GetUtcNow };
         KubeletAccess kubelets = new(context.Store, pods, nodes, transport, new ProxyRequest(transport, context.Time));
         parts.Subresources.Add(new BindingEndpoint(context.Store, pods, isSubresource: true, admission, context.Time));
         parts.Subresources.Add(new BindingEndpoint(context.Store, pods, isSubresource: false, admission, context.Time));

@@ -53,6 +53,9 @@ internal sealed class KubeletTransport : IDisposable
         _authorities = new Lazy<X509Certificate2Collection?>(LoadAuthorities);
     }
 
+    /// <summary>The clock by which the cluster has dated the kubelets' certificates.</summary>
+    public Func<DateTimeOffset>? Clock { get; init; }
+
     /// <summary>
     /// Sends a request and streams its response. TLS is set up in the connect callback, because a kubelet's certificate is verified and a
     /// pod's is not.
@@ -177,7 +180,7 @@ internal sealed class KubeletTransport : IDisposable
 
         if (target is { IsKubelet: true, SkipVerify: false } && _authorities.Value is { } authorities)
         {
-            new TrustAnchors(authorities).Configure(options);
+            new TrustAnchors(authorities) { Clock = Clock }.Configure(options);
         }
         else
         {

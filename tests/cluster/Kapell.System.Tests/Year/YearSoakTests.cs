@@ -19,5 +19,10 @@ public sealed class YearSoakTests
         await YearTests.AssertNoFindingAsync(plan);
     }
 
+    [Theory(Explicit = true)]
+    [InlineData("servers=1 workers=2 copies; pass 72h; rotate-keys")]
+    [InlineData("servers=1 workers=2; clock all +9h + rotate-keys")]
+    public Task An_episode_that_few_seeds_draw(string replay) => YearTests.AssertNoFindingAsync(Plan.Parse(replay));
+
     private static int Setting(string name, int usual) => int.Parse(Environment.GetEnvironmentVariable(name) ?? $"{usual}");
 }
