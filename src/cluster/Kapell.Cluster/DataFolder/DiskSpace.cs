@@ -51,6 +51,12 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
             UnsyncedFile.Write(layout.StoreReserve, []);
         }
 
+        ReleaseRuntimeReserveIfFull(layout, hasPods);
+    }
+
+    /// <inheritdoc cref="ReleaseReserveIfFull" path="/param"/>
+    public static void ReleaseRuntimeReserveIfFull(ClusterLayout layout, Func<bool> hasPods)
+    {
         // While containers run, half of the reserve stays for a start after kapell down, and for their deletion.
         if (new RuntimeReserve(layout.Kubelet) is { Exists: true, IsDiskFull: true } runtime && (runtime.IsAboveHalf || !hasPods()))
         {

@@ -59,7 +59,13 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
 
         ContainerdConfig wanted = new(layout, programs, settings);
-        DaemonWatch watch = new(_daemon, AnswersAsync, token => LaunchAsync(programs.Containerd, wanted.Variables, token), time, output);
+        Task RestartAsync(CancellationToken token)
+        {
+            DiskSpace.ReleaseRuntimeReserveIfFull(layout, hasPods: static () => true); // or containerd would drop its containers
+            return LaunchAsync(programs.Containerd, wanted.Variables, token);
+        }
+
+        DaemonWatch watch = new(_daemon, AnswersAsync, RestartAsync, time, output);
         string config = wanted.Toml();
         bool sameConfig = File.Exists(ConfigFile) && await File.ReadAllTextAsync(ConfigFile, stopping) == config;
         if (FindRunning() is { } pid)

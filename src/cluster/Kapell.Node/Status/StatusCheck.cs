@@ -76,21 +76,23 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private void CheckDisk()
     {
-        if (Directory.Exists(layout.Etcd) && DiskSpace.Of(layout) is { IsLow: true } room)
+        if (Report.Pid is null && Directory.Exists(layout.Kubelet) && DiskSpace.Of(layout).FreeBytes < 1 << 20)
+        {
+            Add("disk", $"the disk under {layout.DataDir} is full, so a start may fail\n  next: kapell down {NamedCluster.FlagOf(layout)}, "
+                + $"which ends the pods that write; make room, where du --threshold 100M {ShellText.Quote(layout.DataDir)} shows large "
+                + "folders; then start again", healthy: false);
+        }
+        else if (Directory.Exists(layout.Etcd) && DiskSpace.Of(layout) is { IsLow: true } room)
         {
             Add("disk", room.Warning.Message, healthy: false);
-        }
-        else if (Report.Pid is null && File.Exists(layout.JoinedFile) && DiskSpace.Of(layout).FreeBytes < 1 << 20)
-        {
-            Add("disk", $"the disk under {layout.DataDir} is full, so a start may fail\n  next: kapell down "
-                + $"{NamedCluster.FlagOf(layout)}; that ends the pods which fill it. Then start Kapell, and delete them", healthy: false);
         }
     }
 
     /// <summary>A former store is the only place of any write that the other servers have lost.</summary>
     private void NameFormerStores()
     {
-        if (Directory.GetDirectories(layout.DataDir, Path.GetFileName(layout.Etcd) + ".2*").Order().ToArray() is [.., var newest] all)
+        string[] all = [.. ((string[])["etcd.2*", "etcd.damaged*"]).SelectMany(names => Directory.GetDirectories(layout.DataDir, names))];
+        if (all.MaxBy(Directory.GetLastWriteTimeUtc) is { } newest)
         {
             Add("former", $"{CountedNoun.Of(all.Length, "store")} from before a repair or restore, the last in {newest}; "
                 + "delete that if no object is missing");

@@ -22,9 +22,11 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     private static readonly TimeSpan EndsWithin = TimeSpan.FromSeconds(30);
 
     private readonly EvictionSettings _settings = services.Options.Eviction;
+    private readonly ScratchOverruns _scratch = new();
     private IReadOnlySet<string> _conditions = new HashSet<string>();
     private DateTimeOffset _limitsAt;
     private DateTimeOffset _idleUntil;
+    private DateTimeOffset _scratchDue;
     private (PodWorker Worker, DateTimeOffset Until, bool IsSoft)? _victim;
 
     public async Task RunAsync(CancellationToken cancellation)
@@ -67,7 +69,8 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         }
 
         _victim = null;
-        if (now < _idleUntil || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
+        if (now < _idleUntil || await EnforceLimitsAsync(now, cancellation) || await SaveDiskAsync(signals, now, cancellation)
+            || due.Count == 0)
         {
             return;
         }
@@ -146,6 +149,32 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         }
 
         return any;
+    }
+
+    /// <returns>True if a pod was evicted; see <see cref="ScratchOverruns"/>.</returns>
+    private async Task<bool> SaveDiskAsync(IReadOnlyDictionary<string, NodeSignal> signals, DateTimeOffset now, CancellationToken stopping)
+    {
+        const string Signal = "nodefs.available";
+        if (!_settings.BeyondClaims || _settings.EvictFor.Contains(Signal) || now < _scratchDue
+            || !signals.TryGetValue(Signal, out NodeSignal disk) || !_scratch.WantsSizes(disk))
+        {
+            return false;
+        }
+
+        // A disk may stay nearly full for months, so measuring takes at most a twentieth of the time.
+        _scratchDue = now + (6 * MeasureEvery); // after a failure, which must not hold up evictions for memory
+        PodWorker[] running = [.. workers().Where(static w => w.Termination is null)];
+        IReadOnlyList<PodConsumption> sizes = await MeasureAsync(running, withStorage: true, stopping);
+        _scratchDue = now + ((services.Time.GetSteadyNow() - now) * 20);
+        if (_scratch.Find(sizes, disk, services.Time.GetUtcNow()) is not (Pod pod, Termination verdict))
+        {
+            return false;
+        }
+
+        PodWorker worker = running.First(w => w.Pod.Uid == pod.Uid);
+        Evict(worker, verdict, Signal);
+        _victim = (worker, services.Time.GetSteadyNow() + EndsWithin, IsSoft: false);
+        return true;
     }
 
     private async Task<IReadOnlyList<PodConsumption>> MeasureAsync(PodWorker[] of, bool withStorage, CancellationToken cancellation)

@@ -31,7 +31,7 @@ internal sealed class EvictionFlags
         _signals = table.List("evict-for", "", [.. EvictionThresholds.Signals],
             "The signals that evict and refuse pods. The others only set the node's condition. Not a flag of upstream.");
         _beyondClaims = table.Bool("evict-beyond-claims", "", true,
-            "When the disk is nearly full, stop the pods whose local-path volume is furthest beyond its claim. Not a flag of upstream.");
+            "When the disk is nearly full, stop the pods whose local-path volume or other files fill it. Not a flag of upstream.");
         _isolation = table.Bool("local-storage-capacity-isolation", "localStorageCapacityIsolation", true,
             "Offer ephemeral-storage, and evict pods that exceed their limit of it or the sizeLimit of an emptyDir.");
         _ignore = table.Bool("experimental-allocatable-ignore-eviction", "", false, "Do not subtract hard thresholds from allocatable.");

@@ -44,6 +44,22 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
     private const int TerminationMessageBytesMax = 4096;
     private readonly ConcurrentDictionary<string, ContainerInfo> _dead = new(StringComparer.Ordinal);
 
+    /// <summary>The bytes that a pod's containers have written to their own layers; null if the runtime does not tell.</summary>
+    public async Task<long?> LayerBytesAsync(string uid, CancellationToken cancellation)
+    {
+        ListContainerStatsRequest request = new() { Filter = new ContainerStatsFilter() };
+        request.Filter.LabelSelector[RuntimeLabels.PodUid] = uid;
+        try
+        {
+            ListContainerStatsResponse found = await cri.Runtime.ListContainerStatsAsync(request, cancellationToken: cancellation);
+            return found.Stats.Count == 0 ? null : found.Stats.Sum(static stats => (long)(stats.WritableLayer?.UsedBytes?.Value ?? 0));
+        }
+        catch (Grpc.Core.RpcException)
+        {
+            return null;
+        }
+    }
+
     public async Task<RuntimePod> PodAsync(string uid, CancellationToken cancellation)
     {
         ListPodSandboxRequest sandboxes = new() { Filter = new PodSandboxFilter() };

@@ -23,6 +23,23 @@ public sealed class EvictionTests
         .ForImage("large", new SimulatedBehavior { MemoryBytes = 300 * MiB })
         .ForImage("slow", new SimulatedBehavior { StopsIn = TimeSpan.FromHours(1) });
 
+    [Theory]
+    [InlineData(1500, 2000, "", false)] // The disk is only short.
+    [InlineData(400, 2000, "", true)]
+    [InlineData(0, 200, "", false)] // Other files have filled it.
+    [InlineData(400, 2000, """ "requests":{"ephemeral-storage":"2Gi"} """, false)]
+    public void A_pod_whose_scratch_files_take_the_last_room_is_evicted(long free, long used, string resources, bool isEvicted)
+    {
+        static PodConsumption Using(Pod pod, long mebibytes) => new(pod, 0, new Dictionary<string, decimal>(), 0,
+            PodStorage.None with { Volumes = new Dictionary<string, StorageUse> { ["tmp"] = new(mebibytes * MiB, 1) } });
+        Pod old = new(new KubeObject("""{"metadata":{"uid":"old","creationTimestamp":"2020-01-01T00:00:00Z"},"spec":{}}"""u8));
+        PodConsumption[] pods = [Using(old, 5000), Using(Named("writer", resources: resources), used)];
+
+        Pod? victim = new ScratchOverruns().Find(pods, new NodeSignal(free * MiB, 10_000 * MiB), DateTimeOffset.UtcNow)?.Pod;
+
+        Assert.Equal(isEvicted ? "writer" : null, victim?.Uid);
+    }
+
     [Fact]
     public void Pods_over_their_requests_are_evicted_first_then_by_priority_then_by_excess()
     {
