@@ -243,6 +243,10 @@ public sealed class TwoNodeTests
             yes | head -c 65536 >root/io.containerd.metadata.v1.bolt/meta.db; kill -KILL $containerd
             """);
         await node.UntilAsync("containerd is not running: .*\n.*mv --backup", "kapell status || :");
+        await node.RunAsync("""
+            cgroup=$(grep :freezer: /proc/$(pgrep -f '^sleep 3d')/cgroup | cut -d: -f3) # as a killed runc leaves it, under cgroup v1
+            [ -z "$cgroup" ] || echo FROZEN >/sys/fs/cgroup/freezer$cgroup/freezer.state
+            """);
         await node.RunAsync("kapell down --now; ! pgrep -f '^sleep 3d'");
     }
 

@@ -55,14 +55,13 @@ internal static class AdmissionCheck
         IReadOnlyList<KubeObject> namespaces = (await client.ListAsync(Resources.Namespaces, "", stopping)).Items;
         Task<string?[]> creations = Task.WhenAll(Samples(hooks, namespaces).Select(sample =>
             ErrorOfAsync(client.CreateAsync(sample.Resource, new ObjectKey(sample.Namespace, ""), sample.Json, DryRun, stopping))));
-        JsonObject binding = new() { ["apiVersion"] = "v1", ["kind"] = "Binding", ["target"] = new JsonObject { ["name"] = "none" } };
-        Task<string?> ofBinding = ErrorOfAsync(client.CreateAsync(Resources.Pods, new ObjectKey("default", "kapell-status"), binding,
-            RequestOptions.For("binding") with { DryRun = true }, stopping)); // Admission comes before the search for the pod.
+        Task<string?[]> bindings = Task.WhenAll(hooks.Select(hook => NamespaceOf(hook, namespaces)).OfType<string>().Distinct()
+            .Select(space => ErrorOfAsync(BindAsync(client, space, stopping))));
         long began = time.GetTimestamp();
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, await ofBinding, .. await creations];
+        string?[] errors = [ofRenewal, .. await bindings, .. await creations];
         foreach (Hook hook in hooks)
         {
             if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)
@@ -126,13 +125,12 @@ internal static class AdmissionCheck
         // Each webhook gets a pod that its selectors match, as those of a sidecar injector match only some.
         foreach (Hook hook in hooks.DistinctBy(static h => $"{h.Json.Get("namespaceSelector")} {h.Json.Get("objectSelector")}"))
         {
-            LabelSelector selector = LabelSelector.FromJson(hook.Json.Get("namespaceSelector"));
-            if (namespaces.FirstOrDefault(n => !n.IsDeleting && selector.Matches(n.Labels)) is { } space)
+            if (NamespaceOf(hook, namespaces) is { } space)
             {
                 JsonObject pod = Named();
                 pod["metadata"]!["labels"] = LabelsFor(hook.Json.Get("objectSelector"));
                 pod["spec"] = JsonNode.Parse(RestrictedPod);
-                yield return (Resources.Pods, space.Name, pod);
+                yield return (Resources.Pods, space, pod);
 
                 JsonObject set = Named();
                 set["metadata"]!["labels"] = LabelsFor(hook.Json.Get("objectSelector"));
@@ -140,9 +138,24 @@ internal static class AdmissionCheck
                     {"selector": {"matchLabels": {"a": "b"} },
                      "template": {"metadata": {"labels": {"a": "b"} }, "spec": {{RestrictedPod}} } }
                     """);
-                yield return (Resources.ReplicaSets, space.Name, set);
+                yield return (Resources.ReplicaSets, space, set);
             }
         }
+    }
+
+    /// <returns>A namespace for which the webhook is called; null if there is none.</returns>
+    private static string? NamespaceOf(Hook hook, IReadOnlyList<KubeObject> namespaces)
+    {
+        LabelSelector selector = LabelSelector.FromJson(hook.Json.Get("namespaceSelector"));
+        return namespaces.FirstOrDefault(space => !space.IsDeleting && selector.Matches(space.Labels))?.Name;
+    }
+
+    /// <summary>Admission comes before the search for the pod, so that need not exist.</summary>
+    private static Task<KubeObject> BindAsync(KubeClient client, string space, CancellationToken stopping)
+    {
+        JsonObject binding = new() { ["apiVersion"] = "v1", ["kind"] = "Binding", ["target"] = new JsonObject { ["name"] = "none" } };
+        RequestOptions options = RequestOptions.For("binding") with { DryRun = true };
+        return client.CreateAsync(Resources.Pods, new ObjectKey(space, "kapell-status"), binding, options, stopping);
     }
 
     private static JsonObject LabelsFor(JsonElement selector)

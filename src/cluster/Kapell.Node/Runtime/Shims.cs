@@ -1,6 +1,7 @@
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machines;
+using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
 
@@ -33,6 +34,7 @@ internal sealed class Shims(ClusterLayout layout)
         for (int round = 0; round < KillRoundsMax && shims.SelectMany(Children).ToArray() is { Length: > 0 } children; round++)
         {
             Send(children, Signals.Kill);
+            Array.ForEach(children, Thaw);
             await time.DelayAsync(Round, stopping);
         }
 
@@ -66,6 +68,25 @@ internal sealed class Shims(ClusterLayout layout)
         catch (IOException)
         {
             return [];
+        }
+    }
+
+    /// <summary>A killed runc may leave the container frozen that it was signalling. Under cgroup v1, that blocks a kill.</summary>
+    private static void Thaw(int process)
+    {
+        string? cgroup = Read($"/proc/{process}/cgroup").Split('\n').Select(static line => line.Split(':', 3))
+            .FirstOrDefault(static fields => fields is [_, "freezer", _])?[2];
+        string state = $"/sys/fs/cgroup/freezer{cgroup}/freezer.state";
+        try
+        {
+            if (cgroup is not null && Read(state).StartsWith("FR", StringComparison.Ordinal)) // FREEZING or FROZEN
+            {
+                UnsyncedFile.WriteText(state, "THAWED");
+            }
+        }
+        catch (IOException) when (!File.Exists(state))
+        {
+            // The container has ended.
         }
     }
 

@@ -62,7 +62,10 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
 
         SegmentWindow segment = new(opened, file);
         Segment.CheckHead(segment.Read(0, Segment.HeadBytes), file, number);
-        if (isLast && mends && Segment.HasSuccessor(segment.Read(0, Segment.HeadBytes)))
+
+        // A running member may have begun the successor since the folder was listed.
+        if (isLast && Segment.HasSuccessor(segment.Read(0, Segment.HeadBytes))
+            && !disk.List(directory).Contains(Segment.NameOf(number + 1)))
         {
             throw new CorruptLogException(file, 0, $"segment {Segment.NameOf(number + 1)} after it is missing");
         }
