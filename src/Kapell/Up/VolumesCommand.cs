@@ -206,6 +206,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             return;
         }
 
+        await AllowReceivingAsync(stopping);
         using PosixSignalRegistration hangUp = OutliveTerminal();
         List<Func<CancellationToken, Task>> starts = [];
         foreach (VolumeMove move in moves)
@@ -238,10 +239,22 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(name, time.GetUtcNow())));
         if (GoesOn(asks: replaces))
         {
+            await AllowReceivingAsync(stopping);
             using PosixSignalRegistration hangUp = OutliveTerminal();
             await (replaces ? rewind.ReplaceAsync(group, copy, scratch, stopping)
                 : rewind.CreateAsync(ClaimGroup.KeyOf(target), claim, volumes[claim], copy, scratch, stopping));
             output.WriteLine(VisibleText.Line($"{target} is restored"));
+        }
+    }
+
+    /// <summary>A cluster that has never invited a machine lacks the workers' rights, which its own kubelet needs for this.</summary>
+    private async Task AllowReceivingAsync(CancellationToken stopping)
+    {
+        using ClusterClient admin = new(layout, "ca", "super-admin", RunningServer.Of(layout).SecurePort);
+        if (!await JoinRights.ExistAsync(admin, stopping)
+            && await ComponentRights.EnsureAsync(admin, Grant.VolumeReceivers, stopping) is { } refusal)
+        {
+            throw new UpException($"the nodes cannot get the right to receive volumes: {refusal}", "mend that, and run the command again");
         }
     }
 

@@ -72,7 +72,13 @@ public sealed class VolumeMoveTests
         await server.UntilAsync("! test -e /var/lib/kapell/volumes/.receiving-pvc-left");
 
         await server.RunAsync("kubectl delete node server"); // kapell remove would also rotate the keys, which takes a minute.
+        await server.UntilAsync("^$", "kubectl get node fresh -o 'jsonpath={.spec.taints}'");
         await server.SaysAsync("with the files that are there", "kapell volumes move default/rows-db-0 fresh --yes");
+        await server.SaysAsync("^last$", Mark);
+
+        // A server that has never invited a machine lacks this role.
+        await server.RunAsync("kubectl delete clusterrole kapell:joined-nodes && kapell backup save --backup-volumes");
+        await server.RunAsync("kubectl exec db-0 -- rm /rows/mark && kapell volumes restore default/rows-db-0 --yes");
         await server.SaysAsync("^last$", Mark);
     }
 

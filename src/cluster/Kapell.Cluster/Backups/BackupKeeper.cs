@@ -257,8 +257,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             say(warning);
         }
 
-        BackupSweep sweep = new(layout, time) { BytesMax = Math.Min(BytesMax, RoomForFullCopies(file)), LogBytesMax = LogBytesMax };
+        BackupSweep sweep = new(layout, time) { BytesMax = BytesMax, LogBytesMax = LogBytesMax };
         long bytes = await sweep.RunAsync(client is null ? [] : await ListVolumesAsync(client, stopping), stopping);
+        await MakeRoomForFullCopyAsync(new FileInfo(file).Length, stopping);
 
         // A node that was down may soon be back, or its claims may have moved.
         _retryAfter = saved.LacksClaims ? 2 * TimeSpan.FromTicks(Math.Max(ShortPause.Ticks, Math.Min(_retryAfter.Ticks, Every.Ticks)))
@@ -274,19 +275,40 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     }
 
     /// <summary>
-    /// Limits the backups that are full copies, as for a bucket with Object Lock, which keeps the older ones. A fifth of the disk stays
-    /// free after the next one; but they may always take a hundredth, because other files may be what fills it.
+    /// With Object Lock each backup is a full copy. This deletes the oldest that the bucket has, until a fifth of the disk would stay free
+    /// after the next one.
     /// </summary>
-    private long RoomForFullCopies(string newest)
+    private async Task MakeRoomForFullCopyAsync(long bytes, CancellationToken stopping)
     {
-        if (new BackupCopies(layout, time, open: null).TakesRepository)
+        bool IsShort() => DiskSpace.In(layout.Backups) is var disk && disk.FreeBytes - bytes < disk.TotalBytes / 5;
+        BackupCopies copies = new(layout, time, OpenBucket);
+        if (copies.TakesRepository || !IsShort())
         {
-            return long.MaxValue;
+            return;
         }
 
-        DiskSpace disk = DiskSpace.In(layout.Backups);
-        long taken = List(layout).Sum(static backup => backup.Length) + VolumeRepository.Bytes(layout);
-        return Math.Max(taken + disk.FreeBytes - (disk.TotalBytes / 5) - new FileInfo(newest).Length, disk.TotalBytes / 100);
+        HashSet<(string, long)> uploaded;
+        try
+        {
+            uploaded = [.. await copies.ListAsync(stopping)];
+        }
+        catch (IOException)
+        {
+            return; // CopyIfDueAsync reports a bucket that fails.
+        }
+
+        HashSet<string> last = new LastCopies(layout, time).Find();
+        IEnumerable<FileInfo> spare = ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).Skip(2)
+            .Where(file => uploaded.Contains(($"{server}-{file.Name}", file.Length)) && !last.Contains(file.FullName));
+        foreach (BackupContents old in BackupContents.Of(spare, [BackupPhrase.Ensure(layout)], time).AsEnumerable().Reverse())
+        {
+            // The volumes of a backup from before the lock are only in this server's repository.
+            if (IsShort() && ClusterBackup.ReadLinks(old.File, old.Phrase).Keys.All(DataPart.IsRow))
+            {
+                new BackupExpiry(layout, time).Delete(old.File);
+                say($"{Path.GetFileName(old.File)} is only in the bucket now, because the disk of {layout.Backups} is short of room");
+            }
+        }
     }
 
     /// <returns>False also if the API server does not tell. The store's backup must not wait for that.</returns>

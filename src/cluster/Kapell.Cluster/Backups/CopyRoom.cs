@@ -9,15 +9,16 @@ internal static class CopyRoom
     /// <summary>Below this share of free space, a node has DiskPressure and takes no new pods.</summary>
     private const double PressureShare = 0.15;
 
-    /// <summary>The free bytes that a node needs after it has received a volume.</summary>
-    public static long NeededByNode(long diskBytes) => diskBytes / 6;
+    /// <summary>True if a node can receive so many bytes, beside those that it is going to get before.</summary>
+    public static bool Fits(long bytes, VolumeUsage node, long before = 0) =>
+        bytes == 0 || node.DiskFree - before - bytes >= ReserveOf(node.DiskFree, node.DiskBytes, isOfNode: true);
 
     /// <summary>A copy takes two thirds of the free space, or all down to a sixth of the disk. It never causes DiskPressure.</summary>
     public static long ReserveOf(long free, long total, bool isOfNode)
     {
         long reserve = Math.Max(Math.Min(free / 3, total / 6), Math.Min(total / 20, 1L << 30));
         long pressure = (long)(total * PressureShare);
-        return isOfNode && free >= pressure ? Math.Max(reserve, Math.Min(NeededByNode(total), (free + pressure) / 2)) : reserve;
+        return isOfNode && free >= pressure ? Math.Max(reserve, Math.Min(total / 6, (free + pressure) / 2)) : reserve;
     }
 
     public static long ReserveIn(string folder, ClusterLayout layout)

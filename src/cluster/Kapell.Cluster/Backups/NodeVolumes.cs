@@ -3,11 +3,13 @@ using System.Formats.Tar;
 using System.IO.Pipelines;
 using System.Net;
 using System.Runtime.Versioning;
+using System.Text;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
+using Kapell.Machinery;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
@@ -63,7 +65,8 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             return null;
         }
 
-        await Accepted(answer, claim).Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+        await DemandAsync(answer, claim, deadline.Token);
+        await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
         string names = await answer.Content.ReadAsStringAsync(deadline.Token);
         return (ContentOf(answer), names.Split(',', StringSplitOptions.RemoveEmptyEntries));
     }
@@ -90,7 +93,8 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         LocalClaim all = claims[0] with { Volume = string.Join(',', claims.Select(static claim => claim.Volume)) };
         using HttpRequestMessage request = new(HttpMethod.Post, RouteOf(all, "/copy")) { Content = new StreamContent(stamps) };
         using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
-        Stream content = await Accepted(answer, all).Content.ReadAsStreamAsync(deadline.Token);
+        await DemandAsync(answer, all, deadline.Token);
+        Stream content = await answer.Content.ReadAsStreamAsync(deadline.Token);
         using Download body = new(content, deadline, mayFillDisk ? null : layout.DataDir);
         await Task.Run(() => read(TreeArchive.Read(body)), stopping);
     }
@@ -182,7 +186,8 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpRequestMessage request = new(HttpMethod.Get, RouteOf(claim, "/usage"));
         using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
-        await Accepted(answer, claim).Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+        await DemandAsync(answer, claim, deadline.Token);
+        await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
         return (await answer.Content.ReadAsStringAsync(deadline.Token)).Split(' ') is [var used, var free, var all]
             && long.TryParse(used, out long bytes) && long.TryParse(free, out long left) && long.TryParse(all, out long capacity)
             ? new VolumeUsage(bytes, left, capacity) : throw new IOException($"node {claim.Node} gives no sizes");
@@ -227,25 +232,34 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             request.Headers.Add(DeletedVolumes.Header, wanted.ToHeader());
         }
 
-        return Accepted(await client.SendAsync(request, deadline), claim);
+        HttpResponseMessage answer = await client.SendAsync(request, deadline);
+        await DemandAsync(answer, claim, deadline);
+        return answer;
     }
 
     private static Uri RouteOf(LocalClaim claim, string ending) => new(
         $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}{ending}",
         UriKind.Relative);
 
-    private static HttpResponseMessage Accepted(HttpResponseMessage answer, LocalClaim claim)
+    private static async Task DemandAsync(HttpResponseMessage answer, LocalClaim claim, CancellationToken deadline)
     {
         if (answer.IsSuccessStatusCode || answer.StatusCode == HttpStatusCode.Gone)
         {
-            return answer;
+            return;
         }
 
         using (answer)
         {
-            throw new IOException(answer.StatusCode == HttpStatusCode.NotFound
-                ? $"node {claim.Node} is removed, or runs an older program"
-                : $"node {claim.Node} is unreachable or refuses (HTTP {(int)answer.StatusCode})");
+            if (answer.StatusCode == HttpStatusCode.NotFound)
+            {
+                throw new IOException($"node {claim.Node} is removed, or runs an older program");
+            }
+
+            await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline);
+            byte[] body = await answer.Content.ReadAsByteArrayAsync(deadline);
+            string reason = answer.Content.Headers.ContentType?.MediaType == "application/json" && body is [(byte)'{', ..]
+                ? new KubeObject(body).Root.Text("message") : Encoding.UTF8.GetString(body).Trim();
+            throw new IOException($"node {claim.Node} is unreachable or refuses (HTTP {(int)answer.StatusCode}): {reason}");
         }
     }
 

@@ -14,7 +14,7 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
-    /// <summary>See <see cref="SnapshotReader.Measure"/>. For a copy in a backup itself, its compressed size.</summary>
+    /// <summary>See <see cref="SnapshotReader.Measure"/>. A copy in a backup itself is read for that.</summary>
     public Func<CancellationToken, long> Measure { get; init; } = static _ => 0;
 
     /// <summary>The newest copy that <see cref="Best"/> has passed over for this one, because it is not whole.</summary>
@@ -27,7 +27,7 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
         new FolderEnd(new FileMetadata(FileType.Folder, 0x1FF, 0, 0, default, default), []), // 0777, as the provisioner's
     ]);
 
-    /// <summary>Stands for the folder that a whole restore has left on this server, for a volume of the backup's server.</summary>
+    /// <summary>Stands for this server's folder of a lost node's volume, as after a restore or a start under another name.</summary>
     public static SavedCopy Restored { get; } = new("restored", default, IsWhole: true, static _ => []);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
@@ -114,6 +114,13 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
             },
         };
 
+    private static long BytesOf(IEnumerable<TreeEntry> entries, CancellationToken stopping) =>
+        entries.SelectMany(static entry => (entry as FileEntry)?.Content ?? (entry as FileContent)?.Content ?? []).Sum(extent =>
+        {
+            stopping.ThrowIfCancellationRequested();
+            return (long)extent.Data.Length;
+        });
+
     private static IEnumerable<TreeEntry> ReadSnapshot(string folder, string phrase, BlobId tree, string scratch)
     {
         using SnapshotReader reader = new(folder, phrase, scratch);
@@ -141,7 +148,6 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
         select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
         {
             Backup = backup.File,
-            Measure = _ => backup.Volumes.Values.Select(static other => other.Offset).Where(offset => offset > row.Offset)
-                .Append(file.Length).Min() - row.Offset,
+            Measure = stopping => BytesOf(ReadSection(backup, row, layout.DataDir), stopping),
         };
 }

@@ -86,6 +86,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
     public void Read(VolumeSections sections)
     {
+        sections.ChecksTags = IsTrial;
         try
         {
             List<VolumeSection> table = sections.ReadTable().FindAll(static row => !DataPart.IsRow(row.Volume));

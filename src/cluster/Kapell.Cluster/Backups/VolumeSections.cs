@@ -46,6 +46,9 @@ internal sealed class VolumeSections : IDisposable
     /// <summary>The time at which the backup began.</summary>
     public DateTimeOffset SavedAt { get; init; }
 
+    /// <inheritdoc cref="BlobReader.ChecksTags"/>
+    public bool ChecksTags { get; set; }
+
     private string RepositoryFolder => Path.Combine(Folder, VolumeRepository.NameOf(_phrase));
 
     private List<Snapshot> Snapshots => field ??= ListSnapshots();
@@ -102,7 +105,7 @@ internal sealed class VolumeSections : IDisposable
     {
         if (LinkOf(section) is { } link)
         {
-            _repository ??= new SnapshotReader(link.FindRepository(Folder), _phrase, scratch);
+            _repository ??= new SnapshotReader(link.FindRepository(Folder), _phrase, scratch, ChecksTags);
             foreach (TreeEntry entry in _repository.Read(link.Tree).Concat(link.Omissions))
             {
                 yield return entry;
@@ -145,7 +148,7 @@ internal sealed class VolumeSections : IDisposable
 
     /// <param name="scratch">See <see cref="Spool"/>.</param>
     public IEnumerable<TreeEntry> Read(Snapshot later, string scratch) =>
-        (_repository ??= new SnapshotReader(RepositoryFolder, _phrase, scratch)).Read(later.Tree);
+        (_repository ??= new SnapshotReader(RepositoryFolder, _phrase, scratch, ChecksTags)).Read(later.Tree);
 
     public void Dispose() => _repository?.Dispose();
 

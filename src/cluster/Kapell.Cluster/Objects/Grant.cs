@@ -53,6 +53,10 @@ internal sealed record Grant(string Role, string[] Rules)
         "patch core persistentvolumeclaims/status", "read storage.k8s.io storageclasses", Events,
     ]);
 
+    /// <summary>A kubelet reads a volume's hold before it replaces the files. <see cref="Workers"/> includes this right.</summary>
+    public static Grant VolumeReceivers { get; } =
+        new("kapell:volume-receivers", ["get core persistentvolumes"]) { Group = "system:nodes" };
+
     public static Grant History { get; } =
         new(ClusterUsers.Story, ["read * *", "get /kapell/writers", "get /kapell/store", "get /kapell/encrypted"]);
 

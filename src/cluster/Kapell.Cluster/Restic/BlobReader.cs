@@ -13,6 +13,9 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
     private (BlobKey Key, Task<BlobId> Hash)? _pending;
     private (BlobId Id, FileStream File)? _pack;
 
+    /// <summary>True also checks each cipher tag in <see cref="ReadAhead"/>, as restic would.</summary>
+    public bool ChecksTags { get; init; }
+
     /// <summary>Reads a blob of at most <see cref="BlobWriter.BlockBytes"/>.</summary>
     /// <returns>Bytes that are valid until the next call.</returns>
     public ReadOnlyMemory<byte> Read(BlobKey key)
@@ -29,7 +32,7 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
     public ReadOnlyMemory<byte> ReadAhead(BlobKey key)
     {
         const int LargeBytes = 64 << 10;
-        ReadOnlyMemory<byte> content = Decrypt(key, needsTag: false);
+        ReadOnlyMemory<byte> content = Decrypt(key, needsTag: ChecksTags);
         if (content.Length < LargeBytes)
         {
             Demand(key, BlobId.Of(content.Span));
@@ -41,6 +44,13 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
         content.CopyTo(copy);
         _pending = (key, Task.Run(() => BlobId.Of(copy.AsSpan(0, length))));
         return content;
+    }
+
+    /// <summary>Drops the verdict on a file that was not read to its end, so that it cannot fail another.</summary>
+    public void Abandon()
+    {
+        _pending?.Hash.Wait(); // It still reads the buffer.
+        _pending = null;
     }
 
     /// <summary>Waits for the hash of the last <see cref="ReadAhead"/>.</summary>

@@ -50,6 +50,7 @@ internal sealed class FileBlocks(BlobWriter blobs, Spool lists, string scratch)
     public static IEnumerable<Extent> Read(IEnumerable<BlobId> content, BlobReader blobs)
     {
         long offset = 0;
+        blobs.Abandon();
         foreach (BlobId id in content)
         {
             if (id == Hole || id == EmptyBlock)

@@ -13,11 +13,12 @@ internal sealed class SnapshotReader : IDisposable
     private readonly string _scratch;
 
     /// <param name="scratch">See <see cref="Spool"/>. The repository may be read-only.</param>
-    public SnapshotReader(string folder, string password, string scratch)
+    /// <param name="checksTags">See <see cref="BlobReader.ChecksTags"/>.</param>
+    public SnapshotReader(string folder, string password, string scratch, bool checksTags = false)
     {
         (_repository, _scratch) = (new Repository(folder, password), scratch);
         _index = new BlobIndex(_repository, scratch);
-        _blobs = new BlobReader(_repository, _index, scratch);
+        _blobs = new BlobReader(_repository, _index, scratch) { ChecksTags = checksTags };
     }
 
     /// <param name="tree">A result of <see cref="SnapshotWriter.Write"/>.</param>

@@ -36,10 +36,9 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
             VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
             long bytes = copy.Measure(stopping);
             keepsFiles = usage.DiskFree - bytes >= DeletedVolumeSweeper.ReserveOf(usage.DiskBytes);
-            if (bytes > 0 && usage.DiskFree - bytes < CopyRoom.NeededByNode(usage.DiskBytes))
+            if (!CopyRoom.Fits(bytes, usage))
             {
-                throw new UpException($"the disk of {claim.Node} has too little room for another {bytes >> 20} MiB",
-                    "make room there, or delete the claim's files first");
+                throw new UpException($"the disk of {claim.Node} has too little room for another {bytes >> 20} MiB", "make room there");
             }
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
@@ -96,7 +95,15 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
 
         HeldClaims held = new(client, _nodes, new ClaimGroup([made], []), limit, time);
         await held.TakeOverAsync(stopping);
-        await FillAsync(made, copy, held.Id, scratch, stopping);
+        try
+        {
+            await FillAsync(made, copy, held.Id, scratch, stopping);
+        }
+        catch (UpException e)
+        {
+            throw new UpException(e.Why, $"{e.NextStep}. Or delete the claim {key}, without whose files backups fail");
+        }
+
         JsonObject filled = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Unfilled] = null } } };
         await client.PatchAsync(Resources.PersistentVolumeClaims, key, PatchKind.Merge, filled, stopping);
         await held.ReleaseAsync(made.Node, CancellationToken.None);

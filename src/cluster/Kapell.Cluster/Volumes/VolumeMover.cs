@@ -34,7 +34,7 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             null => $"{claim.Name} goes from {claim.Node} to {Target}",
             var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
             var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
-                + $"volumes/{claim.Volume}, as from a restore; what was written on {claim.Node} since that backup is lost",
+                + $"volumes/{claim.Volume}; anything later that only the disk of {claim.Node} has is lost",
             var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
                 + copy.OfferNewer(claim.Name, now),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
@@ -163,14 +163,17 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
     private async Task<SavedCopy> FindCopyAsync(LocalClaim claim, CancellationToken stopping)
     {
-        if (SavedCopy.Best(_copies.Of(claim.Volume), time.GetUtcNow()) is { } copy)
-        {
-            return copy;
-        }
-
-        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)))
+        // A server at the lost node's address has answered for it, so its backups since then only repeat its own folder.
+        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), time.GetUtcNow());
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
+            && (copy is null || await FindSuccessorAsync(claim.Node, stopping) == Server || HasFileAfter(claim, copy.Time)))
         {
             return SavedCopy.Restored;
+        }
+
+        if (copy is not null)
+        {
+            return copy;
         }
 
         return AllowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
@@ -179,6 +182,11 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 $"start {claim.Node}, or try a server that kapell volumes names. With kapell remove {claim.Node} --move-volumes "
                     + "--abandon-volumes, the claim starts empty");
     }
+
+    /// <summary>True if this server's folder of a volume was written after a time, as when only its node's name has changed.</summary>
+    private bool HasFileAfter(LocalClaim claim, DateTimeOffset since) => TreeWalker.Read(layout.Volumes, claim.Volume).OfType<FileEntry>()
+        .Select(static file => file.Metadata.Modified.Seconds)
+        .Any(written => written > since.ToUnixTimeSeconds() && written <= time.GetUtcNow().ToUnixTimeSeconds());
 
     private async Task<List<PlacedCopy>> FindNewerAsync(Dictionary<LocalClaim, SavedCopy> chosen, CancellationToken stopping)
     {
@@ -237,7 +245,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             $"{claim.Node} is Ready, but gives no files", upgrade, async () =>
         {
             KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", claim.Node), stopping);
-            bool isGone = node is null || await IsReplacedAsync(node, stopping);
+            bool isGone = node is null || await FindSuccessorAsync(claim.Node, stopping) is not null;
             (VolumeUsage? disk, string fault) = isGone ? (null, "") : await AskAsync(claim.Node, stopping);
             isLost = disk is null;
             if (isLost && node is not null && node.Condition("Ready").Text("status") != "Unknown")
@@ -258,13 +266,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         return _isLost[claim.Node] = isLost;
     }
 
-    /// <summary>True for a silent node whose address a Ready one has taken. That one would answer in its place.</summary>
-    private async Task<bool> IsReplacedAsync(KubeObject node, CancellationToken stopping)
+    /// <summary>Finds the Ready node that has taken a silent one's address, and would answer in its place.</summary>
+    private async Task<string?> FindSuccessorAsync(string name, CancellationToken stopping)
     {
         static string EndpointOf(KubeObject node) =>
             $"{node.Status.Items("addresses").FirstOrDefault().Text("address")} {node.Status.Get("daemonEndpoints")}";
-        return node.Condition("Ready").Text("status") == "Unknown" && (await client.ListAsync(Resources.Nodes, "", stopping)).Items
-            .Any(other => other.IsReady() && EndpointOf(other) == EndpointOf(node));
+        IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
+        return nodes.FirstOrDefault(node => node.Name == name && node.Condition("Ready").Text("status") == "Unknown") is { } silent
+            ? nodes.FirstOrDefault(other => other.IsReady() && EndpointOf(other) == EndpointOf(silent))?.Name : null;
     }
 
     private async Task<(VolumeUsage? Disk, string Fault)> AskAsync(string node, CancellationToken stopping)
@@ -318,16 +327,16 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         {
             string? why = fit.WhyNot(node);
             (VolumeUsage? disk, why) = why is null ? await AskAsync(node.Name, stopping) : (null, why);
-            long free = disk is null ? 0 : disk.DiskFree - bytes - _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
+            long planned = _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
             if (disk is not null)
             {
-                why = bytes > 0 && free < CopyRoom.NeededByNode(disk.DiskBytes) ? $"its disk has too little room for {bytes >> 20} MiB"
+                why = !CopyRoom.Fits(bytes, disk, planned) ? $"its disk has too little room for {bytes >> 20} MiB"
                     : await FindForeignFolderAsync(volumes, node.Name, stopping);
             }
 
             if (why is null)
             {
-                choices.Add((node.Name, free));
+                choices.Add((node.Name, disk!.DiskFree - planned));
             }
             else
             {

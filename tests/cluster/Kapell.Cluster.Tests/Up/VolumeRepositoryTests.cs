@@ -130,6 +130,28 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task Damage_in_one_volume_does_not_fail_the_next()
+    {
+        await _server.StartAsync();
+        Write("photo", 4 * MiB);
+        await TestProcess.RunAsync("bash", "-ec", "mkdir $0; head -c 2000000 /dev/urandom >$0/photo", Volume + "2");
+        using (FileStream photo = File.OpenWrite(Path.Combine(Volume, "photo")))
+        {
+            photo.Position = MiB;
+            photo.Write(new byte[MiB / 2]); // The second block is compressed, so its damage shows before that of the first.
+        }
+
+        string backup = await SaveAsync();
+        using (FileStream pack = Packs.MaxBy(static pack => pack.Length)!.OpenWrite())
+        {
+            pack.Position = MiB - 2000;
+            pack.Write(new byte[4096]);
+        }
+
+        Assert.Equal(["pvc-a"], TryRestore(backup, _folder.Path).Failed);
+    }
+
+    [Fact]
     public async Task The_next_backup_stores_a_damaged_folder_again()
     {
         await _server.StartAsync();
@@ -300,11 +322,17 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         {
             new BackupSettings { Folder = _folder.PathOf("small/backups") }.Save(Layout);
             File.WriteAllText(Layout.ConfFile(BackupCopies.SettingsName), """{"place":"https://s3.test/b","lockDays":"30"}""");
-            BackupKeeper keeper = new(Layout, "one", _server.Options.EtcdPort, static _ => { }, _clock) { WithVolumes = true };
+            SortedDictionary<string, byte[]> bucket = [];
+            BackupKeeper keeper = new(Layout, "one", _server.Options.EtcdPort, static _ => { }, _clock)
+            {
+                WithVolumes = true,
+                OpenBucket = _ => new MemoryBucket(bucket),
+            };
             async Task<string> SaveAsync(bool fits)
             {
                 _clock.Jump(TimeSpan.FromHours(6));
                 Assert.Equal(fits, await Record.ExceptionAsync(() => keeper.SaveIfDueAsync(None)) is null);
+                await keeper.CopyIfDueAsync(None);
                 Assert.InRange(DiskSpace.In(Layout.Backups).FreeBytes, 8 * MiB, 60 * MiB);
                 return BackupKeeper.List(Layout)[0].FullName;
             }
@@ -315,6 +343,7 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
                 await GeneratedTree.AssertSameAsync(Volume, Restore(await SaveAsync(fits: true)));
             }
 
+            Assert.Equal(8 * MiB, new VolumeCopies(Layout, _clock).Of("pvc-a").First().Measure(None));
             Write("photos", 50 * MiB);
             Assert.Contains("could not be saved", Assert.Single(TryRestore(await SaveAsync(fits: false), _folder.PathOf("none")).Faults));
         }
