@@ -477,6 +477,7 @@ public static class EtcdCommand
 
         if (options.JoinsExisting)
         {
+            ClusterJoin.RefuseLostLog(options.DataDirectory);
             return await ClusterJoin.ExistingAsync(options, peers, stopping);
         }
 

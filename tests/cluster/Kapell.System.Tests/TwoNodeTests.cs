@@ -289,11 +289,11 @@ public sealed class TwoNodeTests
              spec: {policyName: never, validationActions: [Deny]}}
             """);
         await server.UntilRefusesAsync("denied", "kubectl label node node1 a=b --dry-run=server");
-        await node.RunAsync(FullDisk.Fill);
-        await node.RunAsync("kapell join --detach && kapell down --now");
         await node.RunAsync("cd /var/lib/kapell/containerd && mv root root.damaged");
         await node.RunAsync(FullDisk.Fill);
         await node.RunAsync("truncate --size=-100M /run/lab/disk/ballast && kapell join --detach && kapell down --now");
+        await node.RunAsync(FullDisk.Fill);
+        await node.RunAsync("kapell join --detach && kapell down --now");
         await server.RunAsync("kubectl delete validatingadmissionpolicybinding never");
     }
 

@@ -75,6 +75,18 @@ internal static class ClusterJoin
         }
     }
 
+    /// <summary>A checkpoint proves an earlier run without any peer, whose addresses may have changed since the member joined.</summary>
+    /// <exception cref="LostDataException">The directory, which has no log, has a checkpoint.</exception>
+    public static void RefuseLostLog(string directory)
+    {
+        string checkpoints = Path.Combine(directory, "member", "snap");
+        if (Directory.Exists(checkpoints) && Directory.EnumerateFiles(checkpoints, "*.checkpoint").Any())
+        {
+            throw new LostDataException($"the member in {directory} ran before and its log is gone: remove it from the cluster, move that "
+                + "directory away, and add it anew");
+        }
+    }
+
     /// <summary>Asks the running members for the membership and finds this member by its peer URLs.</summary>
     /// <exception cref="InvalidDataException">No member answers, or this one is not in the cluster.</exception>
     public static async Task<Founding> ExistingAsync(EtcdOptions options, HttpClient client, CancellationToken cancellation)

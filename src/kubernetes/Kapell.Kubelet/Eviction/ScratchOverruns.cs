@@ -16,7 +16,7 @@ internal sealed class ScratchOverruns
     /// <summary>The bytes of each older pod when the disk became short; null while it is not.</summary>
     private Dictionary<string, long>? _before;
 
-    /// <summary>True if <see cref="Find"/> needs the pods measured: once when the disk becomes short, and while it is nearly full.</summary>
+    /// <summary>True if <see cref="Find"/> needs the pods measured: when the disk becomes short, and while it is nearly full.</summary>
     public bool WantsSizes(NodeSignal disk)
     {
         if (disk.Available >= disk.Capacity / 5 && !IsNearlyFull(disk))

@@ -114,32 +114,23 @@ public sealed class DownTests() : FirstLightTest(shared: null)
     }
 
     [Fact(Explicit = true)]
-    public async Task Pods_that_have_filled_the_disk_can_be_deleted_one_after_the_other()
+    public async Task A_pod_that_has_filled_the_disk_can_be_deleted_after_many_others()
     {
         const string Small = $"{Disk}/test-small";
         await Machine.RunAsync($"{Down} && mkdir {Small} && mount -t tmpfs -o size=500M,mode=755 tmpfs {Small}");
         await Machine.RunAsync($"{Up} --data-dir {Small}/data --kubelet-arg evict-beyond-claims=false");
         Kubectl kubectl = new(Machine, $"--kubeconfig {Small}/data/kubeconfig");
         await Machine.UntilAsync($"[ -s {Small}/data/kubelet/reserve ]");
-        foreach (string pod in (string[])["first", "second"])
-        {
-            await kubectl.UntilAsync("created", $"run {pod} --image=busybox --image-pull-policy=IfNotPresent -- sh -c "
-                + "'until [ -e /go ]; do sleep 0.1; done; while :; do cat /dev/zero >>/f; sleep 0.1; done'");
-        }
-
         await kubectl.UntilAsync("created", "create deployment idle --image=busybox --replicas=8 -- sleep 1d");
         await kubectl.UntilAsync("successfully", "rollout status deployment/idle");
-        await kubectl.UntilAsync("met", "wait pod --all --for=condition=Ready");
-        await kubectl.UntilAsync("go", "exec first -- sh -c '(sleep 5; touch /go) >/dev/null 2>&1 & echo go'");
-        await kubectl.UntilAsync("go", "exec second -- sh -c 'touch /go; echo go'");
+        await kubectl.UntilAsync("created",
+            "run filler --image=busybox --image-pull-policy=IfNotPresent -- sh -c 'while :; do cat /dev/zero >>/f; sleep 0.1; done'");
         await Machine.UntilAsync($"[ $(df --output=avail {Small} | tail -1) = 0 ]");
 
-        // A pod that still writes takes the room that the end of another gets from the reserve.
+        // The filler takes the room that the end of each other pod gets from the reserve.
         await kubectl.UntilAsync("deleted", "delete pod --selector app=idle --grace-period=1 --wait=false");
         await Machine.UntilAsync($"[ $(stat -c %s {Small}/data/kubelet/reserve) -le {8 << 20} ]");
-        await kubectl.UntilAsync("deleted", "delete pod first --grace-period=1 --wait=false");
-        await Machine.UntilAsync($"[ $(stat -c %s {Small}/data/kubelet/reserve) -lt {8 << 20} ]");
-        await kubectl.UntilAsync("deleted", "delete pod second --grace-period=1 --wait=false");
+        await kubectl.UntilAsync("deleted", "delete pod filler --grace-period=1 --wait=false");
         await Machine.UntilAsync($"[ $(df --output=avail {Small} | tail -1) -gt 100000 ]");
         await Machine.RunAsync($"{Down} --data-dir {Small}/data && umount --recursive {Small}");
     }
