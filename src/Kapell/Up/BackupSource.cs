@@ -45,6 +45,12 @@ internal static class BackupSource
             return source;
         }
 
+        if (!copy.AbsolutePath.EndsWith(ClusterBackup.Ending, StringComparison.Ordinal)
+            && await FindNewestAsync(new Uri(source.TrimEnd('/') + "/"), stopping) is { } newest)
+        {
+            throw new UpException($"{copy} is a folder of backups", VisibleText.Line($"name one of them; the newest is {newest}"));
+        }
+
         string file = Path.Combine(folder, "copy" + ClusterBackup.Ending), name = Uri.UnescapeDataString(copy.Segments[^1]);
         using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
         Directory.CreateDirectory(folder);
@@ -67,8 +73,10 @@ internal static class BackupSource
 
     /// <summary>Downloads the repository to which a downloaded copy links, beside it.</summary>
     /// <param name="file">The result of <see cref="FetchAsync"/>.</param>
-    /// <returns>The repository's folder; null if none was downloaded.</returns>
-    public static async Task<string?> FetchRepositoryAsync(string source, string file, string phrase, CancellationToken stopping)
+    /// <param name="elsewhere">The value of <c>--download-dir</c>; null downloads beside the file.</param>
+    /// <returns>Null if nothing was downloaded.</returns>
+    public static async Task<DownloadFolder?> FetchRepositoryAsync(
+        string source, string file, string phrase, string? elsewhere, CancellationToken stopping)
     {
         if (UrlOf(source) is not { } copy || !NeedsRepository(file, phrase))
         {
@@ -76,20 +84,22 @@ internal static class BackupSource
         }
 
         string name = Uri.UnescapeDataString(copy.Segments[^1]), server = name[..Math.Max(0, name.LastIndexOf('-'))];
-        string folder = Path.Combine(DurableFile.ParentOf(file), VolumeRepository.NameOf(phrase));
+        string beside = Path.Combine(DurableFile.ParentOf(file), VolumeRepository.NameOf(phrase));
         using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
-        using Repository repository = new(folder, phrase);
+        DownloadFolder download = new(beside, elsewhere);
+        using Repository repository = new(beside, phrase);
         try
         {
             IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
-            await new RepositoryMirror(repository, bucket, BackupCopies.PrefixOf(server, folder), objects).DownloadAsync(stopping);
-            return folder;
+            await new RepositoryMirror(repository, bucket, BackupCopies.PrefixOf(server, beside), objects).DownloadAsync(stopping);
+            return download;
         }
         catch (IOException e)
         {
-            FolderTree.Delete(folder);
+            download.Dispose();
             throw new UpException($"the volumes of {copy} cannot be downloaded: {e.Message}",
-                $"check that the credentials may list the bucket, and that {DurableFile.ParentOf(file)} has room for them");
+                $"check that the credentials may list the bucket. If {elsewhere ?? DurableFile.ParentOf(file)} lacks room for them, "
+                    + $"kapell restore --{DownloadFolder.Flag} names a folder on another disk");
         }
     }
 
@@ -145,6 +155,23 @@ internal static class BackupSource
         }
 
         return BackupPhrase.Ensure(layout);
+    }
+
+    /// <returns>The URL of the newest backup of any server in a bucket's folder; null if it has none, or is no folder.</returns>
+    private static async Task<string?> FindNewestAsync(Uri place, CancellationToken stopping)
+    {
+        try
+        {
+            using IBucket bucket = OpenBucket(SettingsOf(place));
+            string? newest = (await bucket.ListAsync(stopping)).Select(static copy => copy.Name)
+                .Where(static name => name.EndsWith(ClusterBackup.Ending, StringComparison.Ordinal))
+                .MaxBy(static name => name[(name.LastIndexOf('-') + 1)..], StringComparer.Ordinal);
+            return newest is null ? null : $"{place}{newest}";
+        }
+        catch (IOException)
+        {
+            return null; // The download reports the bucket's refusal.
+        }
     }
 
     /// <summary>True also if a volume was empty or not delivered, because it may have a later snapshot.</summary>

@@ -31,7 +31,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         {
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
                 Timeline.End, null);
-            await BackupSource.FetchRepositoryAsync(source, file, phrase, stopping);
+            await BackupSource.FetchRepositoryAsync(source, file, phrase, elsewhere: null, stopping);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
             VolumeRestore volumes = new(scratch, new VolumeProgress(time, Console.Error.WriteLine), stopping) { IsTrial = true };

@@ -56,6 +56,8 @@ internal static class RestoreCommand
             "With --copy: start no pod until you say so. The copy has the original's Secrets, and so its outside databases.");
         FlagValue<bool> replacesKeys = flags.Bool("replace-keys", false,
             "In the cluster's former folder: take the backup's keys, even if a rotation has retired them since.");
+        FlagValue<string> downloads = flags.String(DownloadFolder.Flag, "",
+            "For a backup in a bucket: a folder with room for all its copies of volumes, while the restore runs; empty: the data folder.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -114,6 +116,12 @@ internal static class RestoreCommand
             ClusterFlags.Announce(layout);
             string source = flags.Arguments.FirstOrDefault(layout.Backups);
             Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
+            string? downloadDir = downloads.Value.Length > 0 ? downloads.Value : null;
+            if (downloadDir is not null && BackupSource.UrlOf(source) is null)
+            {
+                throw new FlagException($"--{DownloadFolder.Flag} is for a backup in a bucket");
+            }
+
             if (isWhole)
             {
                 string name = NamedCluster.In(layout) is { } named && !flags.WasSet("node-name") ? named.NodeName(0) : node.Value;
@@ -121,6 +129,7 @@ internal static class RestoreCommand
                 RestoreOptions options = new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage)
                 {
                     ReplacesKeys = replacesKeys.Value,
+                    DownloadDir = downloadDir,
                 };
                 await RestoreServerAsync(layout, options, flags.WasSet("node-name"), time, output, input);
                 return 0;
@@ -130,6 +139,7 @@ internal static class RestoreCommand
             {
                 AllowsEmpty = allowsEmpty.Value,
                 AllowsEmptyHosted = hosted.Value,
+                DownloadDir = downloadDir,
             };
             if (!hosted.Value)
             {
@@ -177,11 +187,11 @@ internal static class RestoreCommand
         }
 
         string file = await BackupSource.FetchAsync(options.Source, layout.DataDir, withLog: options.At is not null, default);
-        string? downloaded = null;
         try
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
-            downloaded = await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, default);
+            using DownloadFolder? download =
+                await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, options.DownloadDir, default);
             ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
             if (restore.LacksParts && options.AcceptDamage is null)
@@ -193,13 +203,6 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{options.Source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
-        }
-        finally
-        {
-            if (downloaded is not null)
-            {
-                FolderTree.Delete(downloaded);
-            }
         }
     }
 
@@ -240,9 +243,11 @@ internal static class RestoreCommand
             output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");
         }
 
-        if (at is null && File.Exists(file + BackupLog.Ending))
+        bool isOfBucket = BackupSource.UrlOf(options.Source) is not null;
+        if (at is null && (isOfBucket || File.Exists(file + BackupLog.Ending)))
         {
-            output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");
+            string later = isOfBucket ? "the bucket may have later changes and files" : "the backup has a log of later changes";
+            output.WriteLine($"  {later}; for those, move {layout.Etcd} away and restore with --at now");
         }
 
         if (BackupSource.UrlOf(options.Source) is { } copy && !options.IsCopy)
@@ -254,7 +259,8 @@ internal static class RestoreCommand
         if (files.Faults.Count > 0 && options.AcceptDamage is null)
         {
             throw new UpException("the cluster is restored, but without the volumes above",
-                "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup");
+                "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup"
+                    + (isOfBucket && files.HasLocalFault ? $". If room is short, add --{DownloadFolder.Flag} with another disk" : ""));
         }
     }
 

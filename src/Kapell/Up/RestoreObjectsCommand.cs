@@ -25,6 +25,9 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
     /// <inheritdoc cref="ClaimRestore.AllowsEmptyHosted"/>
     public bool AllowsEmptyHosted { get; init; }
 
+    /// <inheritdoc cref="Node.Restoring.RestoreOptions.DownloadDir"/>
+    public string? DownloadDir { get; init; }
+
     /// <param name="only">NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME.</param>
     public Task<int> RunAsync(string source, DateTimeOffset? at, string only)
     {
@@ -51,7 +54,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             string phrase = typedPhrase ?? BackupSource.PhraseOn(layout);
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
                 acceptDamage);
-            await BackupSource.FetchRepositoryAsync(source, file, phrase, stopping);
+            using DownloadFolder? download = await BackupSource.FetchRepositoryAsync(source, file, phrase, DownloadDir, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
             VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false, At = at };
             await using AsideCluster aside = await AsideCluster.OpenAsync(

@@ -21,6 +21,9 @@ internal sealed record RestoreOptions(
     /// <summary>True if the backup is of the cluster that has run in this folder, which then keeps its keys and settings.</summary>
     public bool IsInPlace { get; private init; }
 
+    /// <summary>The value of <c>--download-dir</c>; null if it is not given.</summary>
+    public string? DownloadDir { get; init; }
+
     /// <summary>The value of <c>--replace-keys</c>.</summary>
     public bool ReplacesKeys { get; init; }
 

@@ -1,0 +1,25 @@
+using Kapell.Cli.Up;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class DownloadFolderTests
+{
+    [Fact]
+    public void A_download_goes_to_the_other_disk_and_leaves_only_the_users_files_there()
+    {
+        using TestFolder folder = new();
+        folder.Write("large/photo", "mine");
+        string beside = folder.PathOf("volumes-1");
+
+        using (new DownloadFolder(beside, folder.PathOf("large")))
+        {
+            File.WriteAllText(Path.Combine(beside, "pack"), "");
+            Assert.Single(Directory.GetFiles(folder.PathOf("large"), "pack", SearchOption.AllDirectories));
+        }
+
+        Assert.False(Path.Exists(beside));
+        Assert.Equal([folder.PathOf("large/photo")], Directory.GetFileSystemEntries(folder.PathOf("large")));
+    }
+}
