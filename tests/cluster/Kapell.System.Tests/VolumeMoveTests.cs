@@ -72,12 +72,13 @@ public sealed class VolumeMoveTests
         await server.UntilAsync("! test -e /var/lib/kapell/volumes/.receiving-pvc-left");
 
         await server.RunAsync("kubectl delete node server"); // kapell remove would also rotate the keys, which takes a minute.
-        await server.UntilAsync("^$", "kubectl get node fresh -o 'jsonpath={.spec.taints}'");
+        await server.UntilAsync("kapell volumes move default/rows-db-0 fresh --dry-run"); // A new node is tainted at first.
         await server.SaysAsync("with the files that are there", "kapell volumes move default/rows-db-0 fresh --yes");
         await server.SaysAsync("^last$", Mark);
 
         // A server that has never invited a machine lacks this role.
-        await server.RunAsync("kubectl delete clusterrole kapell:joined-nodes && kapell backup save --backup-volumes");
+        await server.RunAsync("kubectl delete clusterrole kapell:joined-nodes");
+        await server.UntilAsync("kapell backup save --backup-volumes");
         await server.RunAsync("kubectl exec db-0 -- rm /rows/mark && kapell volumes restore default/rows-db-0 --yes");
         await server.SaysAsync("^last$", Mark);
     }
@@ -144,6 +145,10 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl wait --for=jsonpath={.status.capacity.storage}=9Gi pvc/earlier --timeout=3m");
         await server.RunAsync("kubectl delete pvc earlier");
 
+        await server.RunAsync("kubectl cordon node1");
+        await server.RefusesAsync("could not start again on node1: it is cordoned", restore + " --yes");
+        await server.RunAsync("kubectl uncordon node1");
+        await server.UntilAsync(restore + " --dry-run");
         await server.RefusesAsync("nothing was changed", restore + " </dev/null");
         await server.RunAsync(restore + " --yes");
         await server.SaysAsync("^second$", Mark);

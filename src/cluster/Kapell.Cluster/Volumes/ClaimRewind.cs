@@ -53,6 +53,12 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
             HeldClaims.RefuseIrreplaceable(pod);
         }
 
+        if (stopsPods && await WhyNoRestartAsync(group, claim.Node, stopping) is { } why)
+        {
+            throw new UpException($"the pods of {claim.Name} could not start again on {claim.Node}: {why}",
+                "mend that; or restore into a new claim with --to, which stops no pod");
+        }
+
         return (group, keepsFiles);
     }
 
@@ -107,6 +113,15 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         JsonObject filled = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Unfilled] = null } } };
         await client.PatchAsync(Resources.PersistentVolumeClaims, key, PatchKind.Merge, filled, stopping);
         await held.ReleaseAsync(made.Node, CancellationToken.None);
+    }
+
+    /// <returns>Null also if none of the pods has a node, because a restore then stops nothing.</returns>
+    private async Task<string?> WhyNoRestartAsync(ClaimGroup group, string node, CancellationToken stopping)
+    {
+        KubeObject[] placed = [.. group.Pods.Where(pod => pod.Spec.Text("nodeName") == node && !pod.IsDeleting)];
+        IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
+        return placed.Length == 0 || nodes.FirstOrDefault(other => other.Name == node) is not { } own ? null
+            : new NodeFit(placed, (await client.ListAsync(Resources.Pods, "", stopping)).Items, nodes).WhyNot(own);
     }
 
     private static JsonObject NewClaim(ObjectKey key, KubeObject like) => new()

@@ -21,9 +21,14 @@ internal sealed record ClaimReport(LocalClaim Claim, KubeObject Volume, CopyPeri
     /// <summary>One copy may fail, and the next may take a while.</summary>
     public TimeSpan RecentFor => (2 * Every) + TimeSpan.FromMinutes(10);
 
+    /// <summary>True in a named cluster, whose server and workers share one disk.</summary>
+    public bool IsOnOneMachine { get; init; }
+
     /// <summary>True if the loss of the claim's node would cost more than its owner has agreed to.</summary>
     public bool IsExposed(DateTimeOffset now) => Claim.IsProvisioned && Period?.IsNever != true
-        && !Array.Exists(Copies, copy => copy.Place != Claim.Node && (now - copy.Time).Duration() <= RecentFor);
+        && !Array.Exists(Copies, copy => IsElsewhere(copy) && (now - copy.Time).Duration() <= RecentFor);
+
+    private bool IsElsewhere(PlacedCopy copy) => IsOnOneMachine ? copy.Place == CopyReports.Bucket : copy.Place != Claim.Node;
 }
 
 /// <summary>
@@ -82,12 +87,16 @@ internal static class CopyReports
         ILookup<string, PlacedCopy> copies = (await ReadAsync(client, server, stopping))
             .Where(copy => own is null || copy.Place != server).Concat(own ?? [])
             .OrderByDescending(static copy => copy.Time).DistinctBy(static c => (c.Volume, c.Place)).ToLookup(static copy => copy.Volume);
+        bool isNamed = File.Exists(layout.NameFile);
         TimeSpan usual = BackupSettings.Of(layout).Every;
         return [.. from found in volumes
                    let period = periods.GetValueOrDefault(found.Key.Name)
                    let every = period?.Every < usual ? period.Every.Value : usual
                    orderby found.Key.Name
-                   select new ClaimReport(found.Key, found.Value, period, every, [.. copies[found.Key.Volume]])];
+                   select new ClaimReport(found.Key, found.Value, period, every, [.. copies[found.Key.Volume]])
+                   {
+                       IsOnOneMachine = isNamed,
+                   }];
     }
 
     /// <summary>A removed server's report counts only for the bucket.</summary>

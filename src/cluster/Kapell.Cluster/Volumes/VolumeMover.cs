@@ -7,6 +7,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
 using Kapell.Core.Pods;
+using Kapell.Kubelet.Files;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -163,10 +164,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
     private async Task<SavedCopy> FindCopyAsync(LocalClaim claim, CancellationToken stopping)
     {
-        // A server at the lost node's address has answered for it, so its backups since then only repeat its own folder.
-        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), time.GetUtcNow());
-        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
-            && (copy is null || await FindSuccessorAsync(claim.Node, stopping) == Server || HasFileAfter(claim, copy.Time)))
+        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), await FindLastTrueCopyTimeAsync(claim.Node, stopping));
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (copy is null || HasFileAfter(claim, copy.Time)))
         {
             return SavedCopy.Restored;
         }
@@ -179,14 +178,22 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         return AllowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
             ? SavedCopy.Empty
             : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
-                $"start {claim.Node}, or try a server that kapell volumes names. With kapell remove {claim.Node} --move-volumes "
-                    + "--abandon-volumes, the claim starts empty");
+                $"start {claim.Node}; or try a server that kapell volumes names; or put a backup with its files into {layout.Backups}. "
+                    + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
+    }
+
+    /// <summary>A node at a lost one's address answers for it, so the copies since that loss only repeat its own folder.</summary>
+    private async Task<DateTimeOffset> FindLastTrueCopyTimeAsync(string lost, CancellationToken stopping)
+    {
+        KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", lost), stopping);
+        return node is not null && await FindSuccessorAsync(lost, stopping) is not null
+            && KubeTime.TryParse(node.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset since) ? since : time.GetUtcNow();
     }
 
     /// <summary>True if this server's folder of a volume was written after a time, as when only its node's name has changed.</summary>
     private bool HasFileAfter(LocalClaim claim, DateTimeOffset since) => TreeWalker.Read(layout.Volumes, claim.Volume).OfType<FileEntry>()
-        .Select(static file => file.Metadata.Modified.Seconds)
-        .Any(written => written > since.ToUnixTimeSeconds() && written <= time.GetUtcNow().ToUnixTimeSeconds());
+        .Any(file => file.Source is { } open
+            && FileCalls.StatusOf(open).Changed / FileTime.NanosecondsPerSecond > since.ToUnixTimeSeconds());
 
     private async Task<List<PlacedCopy>> FindNewerAsync(Dictionary<LocalClaim, SavedCopy> chosen, CancellationToken stopping)
     {

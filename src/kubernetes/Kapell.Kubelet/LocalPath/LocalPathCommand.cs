@@ -3,7 +3,6 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
-using Kapell.Kubelet.Server;
 using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
@@ -46,13 +45,7 @@ public static class LocalPathCommand
             string volumes = Path.GetFullPath(folder.Value);
             using DeletedVolumeSweeper sweeper = new(new DeletedVolumes(volumes), FileSystemUsage.Of, time, log)
             {
-                AtStart = () =>
-                {
-                    if (Platform.IsLinux) // for the analyzer, which forgets the check above
-                    {
-                        VolumeEndpoint.DeleteUnfinished(volumes);
-                    }
-                },
+                AtStart = () => ReceivingFolders.DeleteUnfinished(volumes),
                 OnErasedEarly = volume => events.Record(new ObjectReference("v1", "Node", "", name, name), "Warning", "DeletedVolumeErased",
                     $"the disk is short of room, so the files of the deleted volume {volume} are erased; only a backup brings them back"),
             };

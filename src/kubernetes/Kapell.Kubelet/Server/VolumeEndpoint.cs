@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Runtime.Versioning;
 using Kapell.Client;
@@ -24,27 +23,6 @@ namespace Kapell.Kubelet.Server;
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer freezer, TimeProvider time)
 {
-    private static readonly ConcurrentDictionary<string, bool> Receiving = new(StringComparer.Ordinal); // the staging folders in use
-
-    /// <summary>Deletes the parts of volumes that an earlier kubelet was receiving when it ended.</summary>
-    public static void DeleteUnfinished(string root)
-    {
-        foreach (string staging in Directory.Exists(root) ? Directory.GetDirectories(root, ".receiving-pvc-*") : [])
-        {
-            if (Receiving.TryAdd(staging, true))
-            {
-                try
-                {
-                    FolderTree.Delete(staging);
-                }
-                finally
-                {
-                    Receiving.TryRemove(staging, out _);
-                }
-            }
-        }
-    }
-
     public static bool IsName(string volume) =>
         volume.StartsWith("pvc-", StringComparison.Ordinal) && volume.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-');
 
@@ -126,8 +104,8 @@ internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer
     /// <summary>Builds the volume, and answers with its <see cref="TreeBuilder.Shortfall"/>.</summary>
     private async Task ReceiveAsync(HttpContext context, string volume, bool isTar)
     {
-        string staging = Path.Combine(root, ".receiving-" + volume);
-        if (!Receiving.TryAdd(staging, true))
+        string staging = ReceivingFolders.PathOf(root, volume);
+        if (!ReceivingFolders.TryTake(staging))
         {
             await KubeletServer.TextAsync(context, 409, "another request is filling the volume");
             return;
@@ -140,7 +118,7 @@ internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer
         }
         finally
         {
-            Receiving.TryRemove(staging, out _);
+            ReceivingFolders.Release(staging);
         }
 
         await context.Response.WriteAsync(shortfall ?? "", context.RequestAborted);
