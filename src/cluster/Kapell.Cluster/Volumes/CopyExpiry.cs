@@ -51,7 +51,7 @@ internal sealed class CopyExpiry(ClusterLayout layout, Func<DiskSpace> disk, Act
             return "they take more than --backup-size";
         }
 
-        // On a disk that other files fill, the loss of the history would help nobody.
+        // Early expiry must gain a hundredth of the disk, because other files may be what fills it.
         bool wouldHelp = IsDiskShort && VolumeRepository.SpareBytes(layout, time, stopping) > disk().TotalBytes / 100;
         return wouldHelp ? $"less than a fifth of the disk of {layout.Backups} is free" : null;
     }

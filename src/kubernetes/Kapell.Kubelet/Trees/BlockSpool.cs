@@ -22,7 +22,7 @@ internal sealed class BlockSpool(string folder, long room) : IDisposable
     public long Written { get; private set; }
 
     /// <summary>Keeps a block for a later <see cref="Take"/>.</summary>
-    /// <returns>False if there is no room for more.</returns>
+    /// <returns>False if the spool has no room for further staged blocks.</returns>
     public bool TryStage(FileIdentity file, Extent extent)
     {
         // The staged files may be deleted before the pause, so half of the room stays for others.
