@@ -23,7 +23,8 @@ internal static class RecoverCommand
                 + "itself.");
         ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
-            "The names of the servers that are lost, separated by commas: all that do not answer.");
+            "The names of the servers that are lost, separated by commas: all that do not answer. On a lone server whose log has lost "
+                + $"its end, {Recovery.LastWrites} gives those up.");
         flags.Examples.Add("kapell recover --lost=server2,server3");
         flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
@@ -40,6 +41,13 @@ internal static class RecoverCommand
         }
 
         FormatStamp.Check(layout, BuildFacts.Version);
+        IReadOnlyList<string> lostServers = lost.Value;
+        if (lost.Value is [Recovery.LastWrites] && !layout.Record.Read().HasPeers())
+        {
+            StoreRecovery.GiveUpLastWrites(layout);
+            lostServers = [Recovery.NoServer];
+        }
+
         ClusterOptions options = UpOptions.AsLastStarted(layout);
         string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
         StoreRecovery store = new(layout, options, time);
@@ -70,7 +78,7 @@ internal static class RecoverCommand
         };
         try
         {
-            await runner.RunAsync(new Recovery(lost.Value), CancellationToken.None);
+            await runner.RunAsync(new Recovery(lostServers), CancellationToken.None);
         }
         finally
         {

@@ -6,6 +6,7 @@ using Kapell.Etcd.Client;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Wal;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Cluster;
@@ -14,6 +15,19 @@ namespace Kapell.Cluster;
 internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options, TimeProvider time)
 {
     private readonly StoreMembers _members = new(layout, options.EtcdPort, time);
+
+    /// <summary>Lets a stopped store start although its log has lost its end. A member with peers must never do so.</summary>
+    public static void GiveUpLastWrites(ClusterLayout layout)
+    {
+        string log = Path.Combine(layout.Etcd, "member", "wal");
+        if (!Directory.Exists(log))
+        {
+            throw new UpException($"{layout.DataDir} holds no store's log", "name the server's folder with --data-dir");
+        }
+
+        using InstanceLock stopped = InstanceLock.Take(layout);
+        WriteAheadLog.AcceptLostEnd(new FileDisk(), log);
+    }
 
     /// <returns>Null if the server runs but its member does not answer.</returns>
     public Task<StoreContent?> InspectAsync(bool isRunning, CancellationToken stopping) =>

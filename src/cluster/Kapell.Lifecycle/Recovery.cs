@@ -10,6 +10,12 @@ namespace Kapell.Lifecycle;
 /// <param name="confirmed">The servers that the user gives up (<c>--lost</c>). Without the right names nothing is changed.</param>
 internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
 {
+    /// <summary>The value of <c>--lost</c> by which a lone server's owner gives up the writes that its log has lost.</summary>
+    public const string LastWrites = "writes";
+
+    /// <summary>The value of <c>--lost</c> if no other server is known.</summary>
+    public const string NoServer = "none";
+
     private bool _isCommitted;
 
     public override IEnumerable<KnownServer> Servers(MachineRecord record) => record.Servers.Concat(record.Former);
@@ -55,7 +61,9 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
             Seed = null,
             Replaces = string.Join('\n', replaced).Trim(),
             Servers = [],
-            Former = [.. record.Servers.UnionBy(record.Former, static s => s.Url)],
+
+            // The record may lack a server that has just joined. Unless it is asked later, its own recovery would go unnoticed.
+            Former = [.. own.Servers.Concat(record.Servers).Concat(record.Former).DistinctBy(static s => s.Url)],
             MarksAfter = 0,
             Pending = new PendingWork(PendingKind.Swap,
                 Aside: StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.epoch-{record.Epoch.Number}")),
@@ -122,7 +130,7 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
         (string[] lost, string state) = silent.Length > 0
             ? (silent, $"{string.Join(',', silent)} {(silent.Length == 1 ? "does" : "do")} not answer, and this server has no majority")
             : servers.Length > 0 ? (servers, "all servers answer, but none leads: an election may be under way, or port 2380 blocked")
-            : (["none"], "no other server is known, so kapell up should be enough");
+            : ([NoServer], "no other server is known, so kapell up should be enough");
         if (lost.SequenceEqual(confirmed.Order(StringComparer.Ordinal)))
         {
             return null;

@@ -95,7 +95,9 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         if (!facts.CanRestoreDamaged)
         {
             return new Refuse($"{Damaged} and no backup in {facts.DataDir}",
-                "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes");
+                "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes. "
+                    + $"If only its log's end is lost, kapell recover --lost={Recovery.LastWrites} --data-dir "
+                    + $"{ShellText.Quote(facts.DataDir)} goes on without the last writes");
         }
 
         bool isMounted = facts.StorePlace == StorePlace.MountPoint;
@@ -129,8 +131,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
     private static SaveRecord? Remember(Facts facts, MemberAnswer own)
     {
         MachineRecord record = facts.Record;
-        IEnumerable<KnownServer> listed = (facts.Quorum ?? own).Members.Where(static m => m.ClientUrl.Length > 0)
-            .Select(static m => new KnownServer(m.ClientUrl, m.Name));
+        IEnumerable<KnownServer> listed = (facts.Quorum ?? own).Servers;
         KnownServer[] servers = [.. (facts.Quorum is null ? record.Servers.Concat(listed) : listed.Concat(
             record.Servers.Where(s => s.Name == facts.Name))).DistinctBy(static s => s.Name).OrderBy(static s => s.Url,
                 StringComparer.Ordinal)];

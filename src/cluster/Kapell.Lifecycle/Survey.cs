@@ -30,6 +30,10 @@ internal sealed record MemberAnswer(string Url, string Name, ulong Store, ulong 
     /// <summary>The member's copy of the <see cref="Lifecycle.Notes"/>, which is current only with a quorum.</summary>
     public required IReadOnlyDictionary<string, StoreNote> Notes { get; init; }
 
+    /// <summary>The <see cref="Members"/> that have started.</summary>
+    public IEnumerable<KnownServer> Servers =>
+        Members.Where(static m => m.ClientUrl.Length > 0).Select(static m => new KnownServer(m.ClientUrl, m.Name));
+
     public ClusterEpoch Epoch => ClusterEpoch.Parse(Note(Lifecycle.Notes.Epoch));
 
     public string? Note(string name) => Notes.GetValueOrDefault(name)?.Text;
@@ -83,6 +87,6 @@ internal sealed record Survey(MemberAnswer? Own, IReadOnlyList<MemberAnswer> Oth
     /// <summary>The servers that the answers name. A learner has no member list, so its start marks lead to the voters.</summary>
     public IEnumerable<KnownServer> Named(int port) => All.SelectMany(answer =>
         All.Any(a => a.Store == answer.Store && !a.IsLearner)
-            ? answer.Members.Where(static m => m.ClientUrl.Length > 0).Select(static m => new KnownServer(m.ClientUrl, m.Name))
+            ? answer.Servers
             : answer.NotesUnder(Notes.Start).Select(n => new KnownServer($"https://{StartMarks.AddressOf(n.Text)}:{port}", n.Name)));
 }

@@ -58,6 +58,8 @@ internal static class Segment
         segment.Write(DurableOffset, note);
     }
 
+    public static void ClearNotes(IDiskFile segment) => segment.Write(SuccessorOffset, new byte[HeadBytes - SuccessorOffset]);
+
     /// <returns>0 if the note is missing or damaged.</returns>
     public static long DurableEndOf(ReadOnlySpan<byte> head)
     {

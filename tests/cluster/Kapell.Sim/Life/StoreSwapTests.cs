@@ -45,6 +45,30 @@ public sealed class StoreSwapTests
     }
 
     [Fact]
+    public void A_recovery_remembers_a_server_that_has_joined_since_the_record_was_saved()
+    {
+        KnownServer[] servers = [new("https://m1:2379", "m1"), new("https://m2:2379", "m2")];
+        MemberAnswer own = new(servers[0].Url, "m1", Store: 1, Id: 1)
+        {
+            Notes = new Dictionary<string, StoreNote>(),
+            Members = [new(1, "m1", IsLearner: false, "", servers[0].Url), new(2, "m2", IsLearner: false, "", servers[1].Url)],
+        };
+        Facts facts = OnMount with
+        {
+            StorePlace = StorePlace.Folder,
+            Record = new MachineRecord { Servers = [servers[0]] },
+            Content = new StoreContent(own, LastWrite: null),
+        };
+        Recovery recovery = new(["m2"]);
+        while (recovery.Next(facts) is HostStep step)
+        {
+            recovery.Completed(step);
+        }
+
+        Assert.Equal(servers, Assert.IsType<SaveRecord>(recovery.Next(facts)).Record.Former);
+    }
+
+    [Fact]
     public void A_recovery_onto_a_mount_point_is_refused_before_its_first_change() =>
         Assert.Contains("is a mount point", Assert.IsType<Refuse>(new Recovery([]).Next(OnMount)).Why, StringComparison.Ordinal);
 }

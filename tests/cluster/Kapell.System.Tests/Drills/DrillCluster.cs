@@ -90,7 +90,9 @@ internal sealed class DrillCluster(Pace pace) : SharedLab.ICluster
             $k get events --no-headers --sort-by=.lastTimestamp | tail -n 6
             $k logs -l app --prefix --tail=4 --ignore-errors
             """;
-        string[] states = await Task.WhenAll(Servers.Select(async server => $"{server}: {await ServerStatus.ReadAsync(On(server))}"));
+        const string Known = "cd /var/lib/kapell/conf && grep . store-members*";
+        string[] states = await Task.WhenAll(Servers.Select(async server =>
+            $"{server}: {await ServerStatus.ReadAsync(On(server))}\n{(await On(server).TryAsync(Known)).Output.Replace('\n', ' ')}"));
         TestProcess.Outcome[] reports = await Task.WhenAll(Servers.Select(server => On(server).TryAsync(Report)));
         return string.Join('\n', [.. states, reports.MaxBy(static report => report.Output.Length)!.Output]);
     }
