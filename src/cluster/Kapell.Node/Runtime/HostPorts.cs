@@ -104,6 +104,11 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
             await Task.WhenAll(families.Select(f => HostProcess.RunAsync(f.Iptables, ["-w", "-t", "nat", "-S"], stopping)));
         foreach (Attachment pod in pods.Where(p => rules.Any(r => !r.Output.Contains(p.ContainerId, StringComparison.Ordinal))))
         {
+            if (!new Shims(layout).List(pod.ContainerId).Any())
+            {
+                continue; // The pod has ended, and its rules are being removed. New ones would stay, and hide its successor's.
+            }
+
             try
             {
                 await CallAsync("ADD", pod, stopping);
