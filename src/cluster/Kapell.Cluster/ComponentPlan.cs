@@ -91,7 +91,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--etcd-servers={string.Join(',', StoreUrls.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
         // Only paginated lists need old revisions. With upstream's five minutes, deleted pods would stay in memory for up to ten.
         "--etcd-compaction-interval=1m",
-        "--coalesce-leader-renewals=true",
+        "--coalesce-leader-renewals=true", "--accept-early-node-certificates=true",
         $"--etcd-cafile={Pki("etcd-ca.crt")}", $"--etcd-certfile={Pki("apiserver-etcd-client.crt")}",
         $"--etcd-keyfile={Pki("apiserver-etcd-client.key")}",
         $"--encryption-provider-config={Pki(ClusterPki.EncryptionFile)}",

@@ -12,7 +12,7 @@ internal static class OwnedFlags
         "cipher-suites", "etcd-compaction-interval", "audit-policy-file", "audit-log-path", "audit-log-maxsize", "audit-log-maxbackup",
         "audit-log-maxage", "admission-control-config-file", "kubelet-preferred-address-types", "authorization-mode", "pod-max-pids",
         "evict-for", "healthz-port", "healthz-bind-address", "cluster-dns", "pod-manifest-path", "resolv-conf", "pod-logs-dir",
-        "nodeport-addresses", "max-megabytes", "coalesce-leader-renewals", "node-monitor-grace-period",
+        "nodeport-addresses", "max-megabytes", "coalesce-leader-renewals", "node-monitor-grace-period", "accept-early-node-certificates",
     ];
 
     /// <summary>Planned flags to whose value the user's is added.</summary>

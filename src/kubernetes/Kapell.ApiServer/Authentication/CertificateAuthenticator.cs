@@ -16,6 +16,9 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
     /// <summary>See <see cref="EmbeddingHooks.RevocationOf"/>.</summary>
     public Func<CertificateSubject, string?>? RevocationOf { get; init; }
 
+    /// <summary>See <see cref="ServerOptions.AcceptsEarlyNodes"/>.</summary>
+    public bool AcceptsEarlyNodes { get; init; }
+
     public async ValueTask<AuthenticationResult> AuthenticateAsync(HttpContext context, CancellationToken cancellation)
     {
         if (context.Features.Get<CallerCertificate>() is not { } shown)
@@ -45,10 +48,10 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
     }
 
     /// <summary>
-    /// True for a node's certificate from a clock that was ahead. Unlike upstream this accepts it, or the node could not ask for another.
+    /// True for a node's certificate from a clock that was ahead. If it were refused, the node could not ask for another.
     /// Removals go by that date, so the name of a removed node gets no such favour.
     /// </summary>
-    private bool IsOfEarlyNode(CallerCertificate shown) => time.GetUtcNow() < shown.Certificate.NotBefore
+    private bool IsOfEarlyNode(CallerCertificate shown) => AcceptsEarlyNodes && time.GetUtcNow() < shown.Certificate.NotBefore
         && shown.Subject.CommonName.StartsWith(RemovedNodes.NodePrefix, StringComparison.Ordinal)
         && removed?.WasNeverRemoved(shown.Subject.CommonName[RemovedNodes.NodePrefix.Length..]) == true;
 }

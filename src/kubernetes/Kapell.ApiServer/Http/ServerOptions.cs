@@ -17,6 +17,9 @@ public sealed record ServerOptions
     /// <summary>True to store only some renewals of leaders that have no competitor.</summary>
     public bool CoalescesLeaderRenewals { get; init; }
 
+    /// <summary>True to accept a node's client certificate before its validity begins.</summary>
+    public bool AcceptsEarlyNodes { get; init; }
+
     /// <summary>The path of the CA bundle that verifies the etcd servers' certificates.</summary>
     public string EtcdCaFile { get; init; } = "";
 

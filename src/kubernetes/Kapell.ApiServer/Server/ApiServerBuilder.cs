@@ -296,11 +296,13 @@ internal static class ApiServerBuilder
         ResourceDefinition configMaps = BuiltinResources.All.First(static r => r is { Group: "", Plural: "configmaps" });
         RemovedNodes removed = new(context.Store, configMaps, context.Time) { DamagedKeys = () => context.DamagedKeys(configMaps) };
         parts.Background.Add(("removed-nodes", removed.RunAsync));
+        CertificateAuthenticator certificates = new(removed, context.Time)
+        {
+            RevocationOf = context.Options.Hooks?.RevocationOf,
+            AcceptsEarlyNodes = context.Options.AcceptsEarlyNodes,
+        };
         parts.Authenticators.Add(new ImpersonatingAuthenticator(
-            [new FrontProxyAuthenticator(context.Options, context.Time),
-                new CertificateAuthenticator(removed, context.Time) { RevocationOf = context.Options.Hooks?.RevocationOf },
-                new TokenAuthenticator(bearer)],
-                access));
+            [new FrontProxyAuthenticator(context.Options, context.Time), certificates, new TokenAuthenticator(bearer)], access));
         parts.Authenticators.Add(
             new NoCredentialsAuthenticator(issuers.AllowsAnonymous, context.Options.AuthorizationModes.Contains("AlwaysAllow")));
         AddReviews(parts, context, index, access, bearer);

@@ -43,6 +43,8 @@ internal sealed class ApiServerFlags
         FlagValue<string> bind = set.String("bind-address", "0.0.0.0", "Address to listen on.");
         FlagValue<bool> loopback = set.Bool("bind-loopback", false,
             "Also listen on 127.0.0.1, beside one specific --bind-address. Not a flag of kube-apiserver.");
+        FlagValue<bool> earlyNodes = set.Bool("accept-early-node-certificates", false,
+            "Accept a node's certificate that is not valid yet, as after a clock was set back. Not a flag of kube-apiserver.");
         FlagValue<string> advertise = set.String("advertise-address", "", "IP address at which the cluster reaches this server.");
         FlagValue<string> endpoints = set.Choice("endpoint-reconciler-type", "lease", ["lease", "master-count", "none", "single"],
             "Whether the live API servers reconcile the endpoints of the service kubernetes: lease and master-count do, none disables "
@@ -157,7 +159,7 @@ internal sealed class ApiServerFlags
             AllowsPrivileged = privileged.Value, DefaultTolerations = (notReady.Value, unreachable.Value), AuditLogForm = auditForm(),
             KubeletTimeout = kubeletTimeout.Value, AggregatorRouting = routing.Value, RejectsAggregatedRedirects = redirects.Value,
             ProgramsDir = programs.Value, UsesOnlyTunnels = onlyTunnels.Value,
-            CoalescesLeaderRenewals = coalesce.Value,
+            CoalescesLeaderRenewals = coalesce.Value, AcceptsEarlyNodes = earlyNodes.Value,
             EtcdServers = servers.Value, EtcdFollowMembers = followStore.Value, EtcdCaFile = etcdCa.Value, EtcdCertFile = etcdCert.Value,
             EtcdKeyFile = etcdKey.Value,
             EtcdPrefix = prefix.Value, EtcdCompactionInterval = compaction.Value, EventTtl = eventTtl.Value,
