@@ -7,29 +7,33 @@ internal sealed class DownloadFolder : IDisposable
 {
     public const string Flag = "download-dir";
 
+    private const string Prefix = "kapell-download-";
+
     private readonly string _path;
-    private readonly string? _target;
 
     /// <param name="path">The place beside the backup, where readers expect the repository.</param>
     /// <param name="elsewhere">A folder of the user's, in which a new one takes the files; null for none.</param>
     public DownloadFolder(string path, string? elsewhere)
     {
         _path = path;
-        FolderTree.Delete(path); // of an interrupted restore
+        Delete(); // of an interrupted restore
         if (elsewhere is not null)
         {
-            _target = Path.Combine(Path.GetFullPath(elsewhere), "kapell-download-" + Path.GetFileName(path));
-            FolderTree.Delete(_target);
-            Directory.CreateSymbolicLink(path, Directory.CreateDirectory(_target).FullName);
+            string target = Path.Combine(Path.GetFullPath(elsewhere), Prefix + Guid.NewGuid().ToString("n"));
+            Directory.CreateSymbolicLink(path, Directory.CreateDirectory(target).FullName);
         }
     }
 
-    public void Dispose()
+    public void Dispose() => Delete();
+
+    /// <summary>The link proves that the folder elsewhere is this restore's, so it goes last.</summary>
+    private void Delete()
     {
-        FolderTree.Delete(_path);
-        if (_target is not null)
+        if (new FileInfo(_path).LinkTarget is { } target && Path.GetFileName(target).StartsWith(Prefix, StringComparison.Ordinal))
         {
-            FolderTree.Delete(_target);
+            FolderTree.Delete(target);
         }
+
+        FolderTree.Delete(_path);
     }
 }

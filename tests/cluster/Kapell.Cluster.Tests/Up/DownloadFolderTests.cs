@@ -22,4 +22,21 @@ public sealed class DownloadFolderTests
         Assert.False(Path.Exists(beside));
         Assert.Equal([folder.PathOf("large/photo")], Directory.GetFileSystemEntries(folder.PathOf("large")));
     }
+
+    [Fact]
+    public void A_download_deletes_its_interrupted_predecessor_but_not_that_of_another_restore()
+    {
+        using TestFolder folder = new();
+        (string one, string other) = (folder.PathOf("one/volumes-1"), folder.PathOf("other/volumes-1"));
+        folder.Write("one/backup", "");
+        folder.Write("other/backup", "");
+        using DownloadFolder interrupted = new(one, folder.PathOf("large"));
+        using DownloadFolder running = new(other, folder.PathOf("large"));
+        File.WriteAllText(Path.Combine(other, "pack"), "");
+
+        new DownloadFolder(one, folder.PathOf("large")).Dispose();
+
+        Assert.Single(Directory.GetDirectories(folder.PathOf("large")));
+        Assert.True(File.Exists(Path.Combine(other, "pack")));
+    }
 }
