@@ -6,8 +6,6 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
-using Kapell.Core.Pods;
-using Kapell.Kubelet.Files;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -47,16 +45,10 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeSpan limit, TimeProvider time, TextWriter output)
 {
-    /// <summary>A node is NotReady at most 50 s after its death.</summary>
-    private static readonly TimeSpan DeathShowsWithin = TimeSpan.FromSeconds(70);
-    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), MeasureMax = TimeSpan.FromMinutes(5);
-
-    /// <summary>More than the copies of two servers differ by at the shortest period.</summary>
-    private static readonly TimeSpan MuchNewer = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan MeasureMax = TimeSpan.FromMinutes(5);
 
     private readonly NodeVolumes _nodes = new(client, layout, time);
-    private readonly VolumeCopies _copies = new(layout, time);
-    private readonly Dictionary<string, bool> _isLost = [];
+    private readonly LostNodes _lost = new(client, layout, time);
     private readonly List<VolumeMove> _planned = [];
 
     /// <summary>The node of this server.</summary>
@@ -91,6 +83,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
         }
 
+        CopyChoice choice = new(client, layout, _lost, time);
         long bytes = 0;
         foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
         {
@@ -99,9 +92,9 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 throw new UpException($"{claim} is not of the storage class local-path, and cannot move", "copy its files by hand");
             }
 
-            if (await IsLostAsync(claim, stopping))
+            if (await _lost.IsLostAsync(claim, Leaving, stopping))
             {
-                copies[claim] = await FindCopyAsync(claim, stopping);
+                copies[claim] = await choice.FindAsync(claim, AllowsEmpty, stopping);
                 bytes += copies[claim].Measure(stopping);
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
@@ -115,7 +108,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
-        VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = await FindNewerAsync(copies, stopping) };
+        List<PlacedCopy> newer = await choice.FindNewerAsync(copies, Server, stopping);
+        VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer };
         if (move.InPlace.Count > 0 && (target ??= Server) != Server)
         {
             throw new UpException($"only {Server} has files of {group}", $"move it to {Server} first");
@@ -162,59 +156,6 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         return held.AwaitPodsAsync;
     }
 
-    private async Task<SavedCopy> FindCopyAsync(LocalClaim claim, CancellationToken stopping)
-    {
-        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), await FindLastTrueCopyTimeAsync(claim.Node, stopping));
-        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (copy is null || HasFileAfter(claim, copy.Time)))
-        {
-            return SavedCopy.Restored;
-        }
-
-        if (copy is not null)
-        {
-            return copy;
-        }
-
-        return AllowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
-            ? SavedCopy.Empty
-            : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
-                $"start {claim.Node}; or try a server that kapell volumes names; or put a backup with its files into {layout.Backups}. "
-                    + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
-    }
-
-    /// <summary>A node at a lost one's address answers for it, so the copies since that loss only repeat its own folder.</summary>
-    private async Task<DateTimeOffset> FindLastTrueCopyTimeAsync(string lost, CancellationToken stopping)
-    {
-        KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", lost), stopping);
-        return node is not null && await FindSuccessorAsync(lost, stopping) is not null
-            && KubeTime.TryParse(node.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset since) ? since : time.GetUtcNow();
-    }
-
-    /// <summary>True if this server's folder of a volume was written after a time, as when only its node's name has changed.</summary>
-    private bool HasFileAfter(LocalClaim claim, DateTimeOffset since) => TreeWalker.Read(layout.Volumes, claim.Volume).OfType<FileEntry>()
-        .Any(file => file.Source is { } open
-            && FileCalls.StatusOf(open).Changed / FileTime.NanosecondsPerSecond > since.ToUnixTimeSeconds());
-
-    private async Task<List<PlacedCopy>> FindNewerAsync(Dictionary<LocalClaim, SavedCopy> chosen, CancellationToken stopping)
-    {
-        List<PlacedCopy> newer = [];
-        foreach (ClaimReport report in chosen.Count == 0 ? [] : await CopyReports.ListAsync(client, layout, Server, own: [], stopping))
-        {
-            IEnumerable<PlacedCopy> others = !chosen.TryGetValue(report.Claim, out SavedCopy? own) ? []
-                : report.Copies.Where(copy => copy.Place != CopyReports.Bucket && copy.Time - own.Time > MuchNewer);
-            foreach (PlacedCopy copy in others)
-            {
-                if ((await client.FindAsync(Resources.Nodes, new ObjectKey("", copy.Place), stopping))?.IsReady() == true)
-                {
-                    newer.Add(copy);
-                    break;
-                }
-            }
-        }
-
-        return newer;
-    }
-
     private async Task CopyAsync(LocalClaim claim, VolumeMove move, string hold, string scratch, CancellationToken stopping)
     {
         Task<string?> FillAsync(IEnumerable<TreeEntry> entries) => _nodes.FillAsync(claim with { Node = move.Target },
@@ -239,69 +180,13 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
     }
 
-    /// <exception cref="UpException">The claim's node neither answers nor is lost for good.</exception>
-    private async Task<bool> IsLostAsync(LocalClaim claim, CancellationToken stopping)
-    {
-        if (_isLost.TryGetValue(claim.Node, out bool isLost))
-        {
-            return isLost;
-        }
-
-        string upgrade = $"run the same command again; if {claim.Node} runs an earlier release, upgrade it first";
-        await new Polling(time, DeathShowsWithin) { Interval = TimeSpan.FromSeconds(1) }.UntilAsync(
-            $"{claim.Node} is Ready, but gives no files", upgrade, async () =>
-        {
-            KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", claim.Node), stopping);
-            bool isGone = node is null || await FindSuccessorAsync(claim.Node, stopping) is not null;
-            (VolumeUsage? disk, string fault) = isGone ? (null, "") : await AskAsync(claim.Node, stopping);
-            isLost = disk is null;
-            if (isLost && node is not null && node.Condition("Ready").Text("status") != "Unknown")
-            {
-                return fault;
-            }
-
-            if (isLost && SharesFolder)
-            {
-                throw new UpException($"{claim.Node} does not answer, and its pods may still write", "kapell down and kapell up start it");
-            }
-
-            return isLost && node is not null && claim.Node != Leaving
-                ? throw new UpException($"{claim.Node} has the newest files of {claim.Name}, and does not answer",
-                    $"start {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes")
-                : null;
-        }, stopping);
-        return _isLost[claim.Node] = isLost;
-    }
-
-    /// <summary>Finds the Ready node that has taken a silent one's address, and would answer in its place.</summary>
-    private async Task<string?> FindSuccessorAsync(string name, CancellationToken stopping)
-    {
-        static string EndpointOf(KubeObject node) =>
-            $"{node.Status.Items("addresses").FirstOrDefault().Text("address")} {node.Status.Get("daemonEndpoints")}";
-        IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
-        return nodes.FirstOrDefault(node => node.Name == name && node.Condition("Ready").Text("status") == "Unknown") is { } silent
-            ? nodes.FirstOrDefault(other => other.IsReady() && EndpointOf(other) == EndpointOf(silent))?.Name : null;
-    }
-
-    private async Task<(VolumeUsage? Disk, string Fault)> AskAsync(string node, CancellationToken stopping)
-    {
-        try
-        {
-            return (await _nodes.MeasureAsync(new LocalClaim("", Volume: "pvc-none", node, IsProvisioned: true), AnswerMax, stopping), "");
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            return (null, e is OperationCanceledException ? "it does not answer" : Polling.Reason(e));
-        }
-    }
-
     /// <summary>Refuses the pods that would not come back on another node. Those of a lost node are gone anyway.</summary>
     private async Task RefuseFixedPodsAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
         foreach (KubeObject pod in pods.Where(static pod => !pod.IsDeleting && pod.Spec.Text("nodeName").Length > 0))
         {
             JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
-            if (!_isLost.GetValueOrDefault(pod.Spec.Text("nodeName")))
+            if (!_lost.Contains(pod.Spec.Text("nodeName")))
             {
                 HeldClaims.RefuseIrreplaceable(pod);
             }
@@ -333,7 +218,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         foreach (KubeObject node in nodes.Where(node => node.Name == target || (target is null && IsCandidate(node, group))))
         {
             string? why = fit.WhyNot(node);
-            (VolumeUsage? disk, why) = why is null ? await AskAsync(node.Name, stopping) : (null, why);
+            (VolumeUsage? disk, why) = why is null ? await _lost.AskAsync(node.Name, stopping) : (null, why);
             long planned = _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
             if (disk is not null)
             {

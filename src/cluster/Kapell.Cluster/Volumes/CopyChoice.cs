@@ -1,0 +1,78 @@
+using System.Runtime.Versioning;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Component;
+using Kapell.Core.Pods;
+using Kapell.Kubelet.Files;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Volumes;
+
+/// <summary>Chooses the files that stand in for the volume of a lost node.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNodes nodes, TimeProvider time)
+{
+    /// <summary>More than the copies of two servers differ by at the shortest period.</summary>
+    private static readonly TimeSpan MuchNewer = TimeSpan.FromMinutes(2);
+
+    private readonly VolumeCopies _copies = new(layout, time);
+
+    /// <param name="allowsEmpty">See <see cref="VolumeMover.AllowsEmpty"/>.</param>
+    public async Task<SavedCopy> FindAsync(LocalClaim claim, bool allowsEmpty, CancellationToken stopping)
+    {
+        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), await FindLastTrueCopyTimeAsync(claim.Node, stopping));
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (copy is null || HasFileAfter(claim, copy.Time)))
+        {
+            return SavedCopy.Restored;
+        }
+
+        if (copy is not null)
+        {
+            return copy;
+        }
+
+        return allowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
+            ? SavedCopy.Empty
+            : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
+                $"start {claim.Node}; or try a server that kapell volumes names; or put a backup with its files into {layout.Backups}. "
+                    + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
+    }
+
+    /// <summary>A node at a lost one's address answers for it, so the copies since that loss only repeat its own folder.</summary>
+    private async Task<DateTimeOffset> FindLastTrueCopyTimeAsync(string lost, CancellationToken stopping)
+    {
+        KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", lost), stopping);
+        return node is not null && await nodes.FindSuccessorAsync(lost, stopping) is not null
+            && KubeTime.TryParse(node.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset since) ? since : time.GetUtcNow();
+    }
+
+    /// <summary>True if this server's folder of a volume was written after a time, as when only its node's name has changed.</summary>
+    private bool HasFileAfter(LocalClaim claim, DateTimeOffset since) => TreeWalker.Read(layout.Volumes, claim.Volume).OfType<FileEntry>()
+        .Any(file => file.Source is { } open
+            && FileCalls.StatusOf(open).Changed / FileTime.NanosecondsPerSecond > since.ToUnixTimeSeconds());
+
+    /// <summary>Finds the copies on other running servers that are much newer than those chosen on this one.</summary>
+    public async Task<List<PlacedCopy>> FindNewerAsync(Dictionary<LocalClaim, SavedCopy> chosen, string server, CancellationToken stopping)
+    {
+        List<PlacedCopy> newer = [];
+        foreach (ClaimReport report in chosen.Count == 0 ? [] : await CopyReports.ListAsync(client, layout, server, own: [], stopping))
+        {
+            IEnumerable<PlacedCopy> others = !chosen.TryGetValue(report.Claim, out SavedCopy? own) ? []
+                : report.Copies.Where(copy => copy.Place != CopyReports.Bucket && copy.Time - own.Time > MuchNewer);
+            foreach (PlacedCopy copy in others)
+            {
+                if ((await client.FindAsync(Resources.Nodes, new ObjectKey("", copy.Place), stopping))?.IsReady() == true)
+                {
+                    newer.Add(copy);
+                    break;
+                }
+            }
+        }
+
+        return newer;
+    }
+}
