@@ -30,8 +30,9 @@ internal sealed class ScratchOverruns
 
     public (Pod Pod, Termination Verdict)? Find(IReadOnlyList<PodConsumption> pods, NodeSignal disk, DateTimeOffset now)
     {
-        // A young pod may have filled the disk between two looks.
-        bool IsOld(Pod pod) => KubeTime.TryParse(pod.Object.Metadata.Text("creationTimestamp"), out DateTimeOffset at) && now - at > Young;
+        // A young pod may have filled the disk between two looks. One from the future is older than a jump of the clock.
+        bool IsOld(Pod pod) => KubeTime.TryParse(pod.Object.Metadata.Text("creationTimestamp"), out DateTimeOffset at)
+            && (now - at).Duration() > Young;
         _before ??= pods.Where(use => IsOld(use.Pod)).ToDictionary(static use => use.Pod.Uid, static use => use.Storage.Total.Bytes);
         decimal GrowthOf(PodConsumption use) => use.Storage.Total.Bytes
             - Math.Max(_before.GetValueOrDefault(use.Pod.Uid), ResourceSettings.Request(use.Pod, "ephemeral-storage"));

@@ -15,7 +15,8 @@ internal sealed record ClaimOverrun(string Message, string[] PodUids, long Grace
 
 /// <summary>
 /// Finds the local-path volume that fills the node's disk. A folder has no size limit, and many applications live beyond their claims.
-/// Stopping a pod frees nothing, so a volume counts only if it grows while the disk is short. Thread-safe.
+/// Stopping a pod frees nothing, so a volume counts only if it grows while the disk is short. A claim may also be larger than the disk; its
+/// pod runs until the last room, without which the store would stop. Thread-safe.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log)
@@ -28,6 +29,9 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
     /// <summary>Growth counts for this long, so that a database that has weeks of room left keeps running.</summary>
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
+
+    /// <summary>The time from a verdict to the end of a pod without a grace period.</summary>
+    private static readonly TimeSpan StopTakes = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(50), PauseMax = TimeSpan.FromSeconds(2);
     private readonly ConcurrentDictionary<(string PodUid, string Folder), Claim> _claims = new();
 
@@ -37,6 +41,9 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     /// <summary>The folders whose pods were stopped since the disk became short.</summary>
     private readonly StoppedVolumes _stopped = new(Path.Combine(options.RootDir, "stopped-claims"), log);
     private (long Available, long At) _lastLook;
+
+    /// <summary>The free bytes that no volume may take; 0 for none. Below half of them, the store gives up its reserve.</summary>
+    public long LastRoom { get; init; } = 128L << 20;
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
     /// <exception cref="VolumeException">The pod has not started, and its predecessor was stopped for this volume.</exception>
@@ -52,7 +59,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         if (!hasStarted && _stopped.Contains(folder) && ShortDisk() is { } disk)
         {
             Sample size = Measure(folder, disk).Last;
-            if (size.Bytes - claim.Bytes > disk.AvailableBytes)
+            if (size.Bytes - claim.Bytes > disk.AvailableBytes || disk.AvailableBytes < 2 * LastRoom)
             {
                 throw new VolumeException(MessageOf(claim, size)) { Reason = LocalPathName.OverrunReason };
             }
@@ -105,7 +112,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
         ILookup<Claim, string> writers = _claims.Where(c => podUids.Contains(c.Key.PodUid))
             .ToLookup(static c => c.Value, static c => c.Key.PodUid);
-        List<(Claim Claim, Growth Growth)> suspects = FarBeyondTheirClaims(writers.Select(static w => w.Key), disk);
+        List<(Claim Claim, Growth Growth)> suspects = FindSuspects(writers.Select(static w => w.Key), disk);
         if (suspects.Count == 0)
         {
             return null;
@@ -120,9 +127,8 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         }
 
         _stopped.Add(claim.Folder);
-        double bytesPerSecond = Math.Max(1, growth.Last.Bytes - growth.Previous.Bytes)
-            / time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds;
-        return new ClaimOverrun(MessageOf(claim, growth.Last), [.. writers[claim]], (long)(disk.AvailableBytes / 4 / bytesPerSecond));
+        long grace = (long)(disk.AvailableBytes / 4 / Math.Max(1, BytesPerSecond(growth)));
+        return new ClaimOverrun(MessageOf(claim, growth.Last), [.. writers[claim]], grace);
     }
 
     private static string MessageOf(Claim claim, Sample size) =>
@@ -133,8 +139,17 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     private Room? ShortDisk() => Room.Of(fileSystem(options.RootDir)) is { } disk
         && disk.AvailableBytes < Math.Max(disk.CapacityBytes / 5, ShortMin) ? disk : null;
 
-    /// <summary>Measures the volumes, and returns those whose excess over their claim is more than the disk's free space.</summary>
-    private List<(Claim Claim, Growth Growth)> FarBeyondTheirClaims(IEnumerable<Claim> claims, Room disk)
+    private double BytesPerSecond(Growth growth)
+    {
+        double seconds = time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds;
+        return Math.Max(0, growth.Last.Bytes - growth.Previous.Bytes) / Math.Max(0.001, seconds);
+    }
+
+    /// <summary>
+    /// Measures the volumes. Returns those whose excess over their claim is more than the disk's free space, and those that are about to
+    /// take the <see cref="LastRoom"/>.
+    /// </summary>
+    private List<(Claim Claim, Growth Growth)> FindSuspects(IEnumerable<Claim> claims, Room disk)
     {
         List<(Claim, Growth)> found = [];
 
@@ -144,7 +159,9 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
             try
             {
                 Growth growth = Measure(claim.Folder, disk);
-                if (growth.Last.Bytes - claim.Bytes > disk.AvailableBytes)
+                double untilStopped = BytesPerSecond(growth) * (StopTakes + growth.Last.Took).TotalSeconds;
+                bool takesLastRoom = LastRoom > 0 && disk.AvailableBytes - untilStopped < LastRoom;
+                if (takesLastRoom || growth.Last.Bytes - claim.Bytes > disk.AvailableBytes)
                 {
                     found.Add((claim, growth));
                 }

@@ -46,6 +46,27 @@ public sealed class ClaimOverrunTests : IDisposable
         Assert.Equal(stopped, Find()?.PodUids.Single());
     }
 
+    [Theory]
+    [InlineData(30, 60, false)]
+    [InlineData(19, 60, true)]
+    [InlineData(22, 1, true)] // It would reach the last room before it is stopped.
+    public void A_volume_within_its_claim_is_stopped_only_for_the_last_room(int free, int seconds, bool isStopped)
+    {
+        ClaimOverruns overruns = Start(lastRoom: 16 * MiB);
+        KubeObject volume = Volume("huge", claimed: "1Ti", usedMiB: 1);
+        HashSet<string> pods = ["db"];
+        overruns.Add("db", volume, hasStarted: false);
+        _disk = _disk with { AvailableBytes = free * MiB };
+        Assert.Null(overruns.Find(pods));
+        _time.Advance(TimeSpan.FromSeconds(seconds));
+        Grow("huge", 4);
+
+        Assert.Equal(isStopped, overruns.Find(pods) is not null);
+        Assert.Equal(isStopped, Record.Exception(() => overruns.Add("next", volume, hasStarted: false)) is VolumeException);
+        _disk = _disk with { AvailableBytes = 40 * MiB };
+        overruns.Add("next", volume, hasStarted: false);
+    }
+
     [Fact]
     public void A_volume_that_grows_after_others_have_taken_much_is_stopped_in_time()
     {
@@ -161,11 +182,15 @@ public sealed class ClaimOverrunTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    private ClaimOverruns Start()
+    /// <summary>By default there is no last room, so that a few MiB can show the rule for volumes beyond their claims.</summary>
+    private ClaimOverruns Start(long lastRoom = 0)
     {
         KubeletOptions options = new() { NodeName = "n", RootDir = _folder.Path, PodLogsDir = "", RuntimeEndpoint = "" };
         options = options with { LocalPathDir = _folder.Path };
-        return new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog());
+        return new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog())
+        {
+            LastRoom = lastRoom,
+        };
     }
 
     private ClaimOverrun? Find() => _overruns.Find(new HashSet<string> { "within", "beyond", "furthest" });
