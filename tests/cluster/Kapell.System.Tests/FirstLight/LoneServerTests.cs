@@ -31,8 +31,10 @@ public sealed class LoneServerTests() : FirstLightTest(shared: null)
         Kubectl kubectl = new(Machine, $"--kubeconfig {Small}/data/kubeconfig");
         await kubectl.UntilAsync("^default ", "get serviceaccount default");
         await kubectl.PipeAsync("""
-            {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: large},
-              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100Gi}}}}
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: large}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100Gi}}}
             """, "create -f -");
         await kubectl.PipeAsync(Pod("filler", """
             volumes: [{name: v, persistentVolumeClaim: {claimName: large}}]
