@@ -8,9 +8,9 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods and their
-/// bindings, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the controllers or
-/// the scheduler.
+/// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, their
+/// bindings and statuses, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the
+/// controllers or the scheduler.
 /// </summary>
 internal static class AdmissionCheck
 {
@@ -57,11 +57,13 @@ internal static class AdmissionCheck
             ErrorOfAsync(client.CreateAsync(sample.Resource, new ObjectKey(sample.Namespace, ""), sample.Json, DryRun, stopping))));
         Task<string?[]> bindings = Task.WhenAll(hooks.Select(hook => NamespaceOf(hook, namespaces)).OfType<string>().Distinct()
             .Select(space => ErrorOfAsync(BindAsync(client, space, stopping))));
+        Task<string?[]> statuses = Task.WhenAll(((GroupVersionResource[])[Resources.Pods, Resources.Nodes])
+            .Select(resource => ErrorOfAsync(ReportStatusAsync(client, resource, stopping))));
         long began = time.GetTimestamp();
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, .. await bindings, .. await creations];
+        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, .. await creations];
         foreach (Hook hook in hooks)
         {
             if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)
@@ -156,6 +158,16 @@ internal static class AdmissionCheck
         JsonObject binding = new() { ["apiVersion"] = "v1", ["kind"] = "Binding", ["target"] = new JsonObject { ["name"] = "none" } };
         RequestOptions options = RequestOptions.For("binding") with { DryRun = true };
         return client.CreateAsync(Resources.Pods, new ObjectKey(space, "kapell-status"), binding, options, stopping);
+    }
+
+    /// <summary>A status needs an object that exists, so this takes the first one.</summary>
+    private static async Task ReportStatusAsync(KubeClient client, GroupVersionResource resource, CancellationToken stopping)
+    {
+        foreach (KubeObject first in (await client.ListPageAsync(resource, "", ListOptions.None with { Limit = 1 }, stopping)).Items)
+        {
+            RequestOptions options = RequestOptions.For("status") with { DryRun = true };
+            await client.PatchAsync(resource, first.Key, PatchKind.Merge, new JsonObject(), options, stopping);
+        }
     }
 
     private static JsonObject LabelsFor(JsonElement selector)

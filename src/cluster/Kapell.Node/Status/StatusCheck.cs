@@ -249,11 +249,15 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private async Task CheckSandboxesAsync(ClusterClient api, ReadyState ready, JsonObject[] pods)
     {
-        DamagedSnapshots damage = new(pods.Select(KubeObject.From));
-        JsonObject[] events = damage.NeedsEvents ? await ListAsync(api, DamagedSnapshots.EventsPath) ?? [] : [];
-        Add("runtime", damage.NodesIn(events.Select(KubeObject.From)).Select(node =>
+        SandboxFaults faults = new(pods.Select(KubeObject.From));
+        JsonObject[] events = faults.NeedsEvents ? await ListAsync(api, SandboxFaults.EventsPath) ?? [] : [];
+        Add("runtime", faults.DamagedSnapshotsIn(events.Select(KubeObject.From)).Select(node =>
             $"containerd on {VisibleText.Line(node)} cannot start a pod, and its snapshots may be damaged; see kubectl get events\n"
                 + $"  next: {ResetAdvice(node, ready)}"), healthy: false);
+        Add("runtime", faults.BrokenPluginsIn(events.Select(KubeObject.From)).Select(static broken =>
+            VisibleText.Line($"a pod on {broken.Node} gets no network: {broken.Message}")
+                + "\n  next: on that machine, install the CNI plugins again; Debian's package is containernetworking-plugins"),
+            healthy: false);
     }
 
     private string ResetAdvice(string node, ReadyState ready)

@@ -46,6 +46,7 @@ public sealed class UnattendedTests
     [InlineData("Fail", "pods", "objectSelector: {matchExpressions: [{key: inject, operator: Exists}]}", "own writes fail")]
     [InlineData("Fail", "replicasets", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "pods/binding", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}", "own writes fail")]
+    [InlineData("Fail", "pods/status", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
     public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
     {
@@ -60,6 +61,8 @@ public sealed class UnattendedTests
             {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default} }
             ---
             {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: kube-public} }
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: a, namespace: default}, spec: {containers: [{name: a, image: busybox}]} }
             ---
             {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: silent},
              webhooks: [{name: silent.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: {{policy}}, {{more}},
