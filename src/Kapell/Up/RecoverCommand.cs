@@ -23,8 +23,8 @@ internal static class RecoverCommand
                 + "itself.");
         ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
-            "The names of the servers that are lost, separated by commas: all that do not answer. On a lone server whose log has lost "
-                + $"its end, {Recovery.LastWrites} gives those up.");
+            "The names of the servers that are lost, separated by commas: all that do not answer. On a lone server with a damaged log, "
+                + $"{Recovery.LastWrites} gives up those from the damage on.");
         flags.Examples.Add("kapell recover --lost=server2,server3");
         flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)

@@ -16,7 +16,7 @@ internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options
 {
     private readonly StoreMembers _members = new(layout, options.EtcdPort, time);
 
-    /// <summary>Lets a stopped store start although its log has lost its end. A member with peers must never do so.</summary>
+    /// <summary>Lets a stopped store start although its log is damaged. A member with peers must never do so.</summary>
     public static void GiveUpLastWrites(ClusterLayout layout)
     {
         string log = Path.Combine(layout.Etcd, "member", "wal");
@@ -26,7 +26,15 @@ internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options
         }
 
         using InstanceLock stopped = InstanceLock.Take(layout);
-        WriteAheadLog.AcceptLostEnd(new FileDisk(), log);
+        try
+        {
+            WalSalvage.CutAtDamage(new FileDisk(), log, aside: Path.Combine(layout.Etcd, "wal-as-found"));
+        }
+        catch (CorruptLogException e)
+        {
+            throw new UpException($"nothing of the store's log can be read: {e.File}: {e.Reason}",
+                "kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes");
+        }
     }
 
     /// <returns>Null if the server runs but its member does not answer.</returns>

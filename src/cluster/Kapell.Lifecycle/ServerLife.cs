@@ -96,8 +96,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         {
             return new Refuse($"{Damaged} and no backup in {facts.DataDir}",
                 "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes. "
-                    + $"If only its log's end is lost, kapell recover --lost={Recovery.LastWrites} --data-dir "
-                    + $"{ShellText.Quote(facts.DataDir)} goes on without the last writes");
+                    + $"If only its log is damaged, kapell recover --lost={Recovery.LastWrites} --data-dir "
+                    + $"{ShellText.Quote(facts.DataDir)} gives up the writes from the damage on");
         }
 
         bool isMounted = facts.StorePlace == StorePlace.MountPoint;

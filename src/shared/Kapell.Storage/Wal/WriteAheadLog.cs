@@ -86,17 +86,6 @@ public sealed class WriteAheadLog : IDisposable
     public static WalRecovery Read(IDisk disk, string directory, WalOptions options, Action<WalRecord> replay) =>
         new WalReplay(disk, directory, options, replay, mends: false).Run();
 
-    /// <summary>Makes a log that no process is writing end where its records do, even if more were flushed.</summary>
-    internal static void AcceptLostEnd(IDisk disk, string directory)
-    {
-        if (disk.List(directory).Select(Segment.NumberOf).Max() is { } last)
-        {
-            using IDiskFile segment = disk.Open(Path.Combine(directory, Segment.NameOf(last)), DiskOpen.ReadWrite);
-            Segment.ClearNotes(segment);
-            segment.Flush();
-        }
-    }
-
     /// <summary>Writes the records; they are durable after the next <see cref="Sync"/>.</summary>
     public void Append(IReadOnlyList<WalRecord> batch) => Guarded(() =>
     {

@@ -195,6 +195,43 @@ public sealed class WriteAheadLogTests
     }
 
     [Theory]
+    [InlineData("missing", -1)]
+    [InlineData("missing", 1)]
+    [InlineData("short", -1)]
+    [InlineData("short", 1)]
+    [InlineData("flipped", 0)]
+    [InlineData("headless", 1)]
+    public void A_salvaged_log_has_the_records_before_its_damage(string fault, int segment)
+    {
+        MemoryDisk disk = ManySegments(out _);
+        List<byte[]> Payloads()
+        {
+            List<byte[]> all = [];
+            WriteAheadLog.Open(disk, Directory, new WalOptions(), record => all.Add(record.Payload.ToArray())).Dispose();
+            return all;
+        }
+
+        List<byte[]> before = Payloads();
+        string[] names = [.. disk.List(Directory).Where(static name => name.EndsWith(".wal", StringComparison.Ordinal)).Order()];
+        string file = Path.Combine(Directory, segment < 0 ? names[^1] : names[segment]);
+        byte[] bytes = disk.Content(file);
+        int end = bytes.AsSpan().LastIndexOfAnyExcept((byte)0);
+        bytes[fault == "headless" ? 0 : end] ^= 1;
+        disk.Overwrite(file, fault == "short" ? bytes[..end] : bytes);
+        if (fault == "missing")
+        {
+            disk.Delete(file);
+        }
+
+        WalSalvage.CutAtDamage(disk, Directory, aside: "/aside");
+
+        List<byte[]> after = Payloads();
+        Assert.InRange(after.Count, 1, before.Count - 1);
+        Assert.Equal(before.Take(after.Count), after);
+        Assert.True(fault == "missing" || disk.List("/aside").Contains(Path.GetFileName(file)));
+    }
+
+    [Theory]
     [InlineData("first", true)]
     [InlineData("last", false)]
     public void A_zeroed_end_is_torn_only_if_it_is_recent(string lostFrom, bool isRefused)
