@@ -203,18 +203,21 @@ internal sealed class MaintenanceService(
     }
 
     /// <summary>Saves a snapshot, and if that lacks values, saves it again after a repair.</summary>
+    /// <remarks>A file notes only some of its damages at a time, so this repeats for as long as fewer values are lacking.</remarks>
     private async Task<SavedSnapshot> SaveAsync(List<byte[]>? lostKeys, CancellationToken cancellation)
     {
         SavedSnapshot saved = await files.SaveAsync(shared, lostKeys, cancellation);
-        if (lostKeys is not { Count: > 0 })
+        int lostBefore = int.MaxValue;
+        while (lostKeys is { Count: > 0 } && lostKeys.Count < lostBefore)
         {
-            return saved;
+            lostBefore = lostKeys.Count;
+            saved.Dispose();
+            lostKeys.Clear();
+            await repair.TryRepairAsync(cancellation);
+            saved = await files.SaveAsync(shared, lostKeys, cancellation);
         }
 
-        saved.Dispose();
-        lostKeys.Clear();
-        await repair.TryRepairAsync(cancellation);
-        return await files.SaveAsync(shared, lostKeys, cancellation);
+        return saved;
     }
 
     public override async Task<MoveLeaderResponse> MoveLeader(MoveLeaderRequest request, ServerCallContext context)

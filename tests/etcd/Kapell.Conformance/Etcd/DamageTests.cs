@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text;
 using Grpc.Core;
+using Kapell.Etcd.Protocol;
 using Kapell.TestKit;
 using Xunit;
 
@@ -59,6 +60,27 @@ public sealed class DamageTests
         Assert.Equal(HttpStatusCode.ServiceUnavailable, await HealthAsync(cluster, 0, "/readyz"));
         Assert.Equal(HttpStatusCode.OK, await HealthAsync(cluster, 0, "/health?serializable=true"));
         Assert.Equal(HttpStatusCode.OK, await HealthAsync(cluster, 0, "/livez"));
+    }
+
+    [Fact]
+    public async Task A_snapshot_lacks_no_value_that_a_peer_has()
+    {
+        const string WithoutDamage = "kapell-without-damage";
+        using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, InFiles);
+        await FillAsync(cluster);
+        await Task.WhenAll(Enumerable.Range(0, 250).Select(key => cluster.PutAsync(0, $"small{key}", $"<small{key}>".PadRight(200, 'x'))));
+        await FillAsync(cluster);
+        for (int key = 0; key < 250; key++)
+        {
+            Flip(cluster, 0, "*.values*", $"<small{key}>"); // A file notes only 100 damages at a time.
+        }
+
+        using AsyncServerStreamingCall<SnapshotResponse> call =
+            cluster.Maintenance(0).Snapshot(new(), new Metadata { { WithoutDamage, "true" } }, cancellationToken: Cancellation);
+        List<SnapshotResponse> parts = await call.ResponseStream.ReadAllAsync(Cancellation).ToListAsync(Cancellation);
+
+        Assert.NotEmpty(parts);
+        Assert.DoesNotContain(parts, static part => part.Version == WithoutDamage);
     }
 
     private static string ValueOf(int key) => $"<{key}>".PadRight(30_000, 'x');
