@@ -30,7 +30,12 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
         ? new($"the disk under {Folder} has {Inodes.Free} inodes left of {Inodes.All}; without any, this server stops",
             $"delete files there; du --inodes --threshold 1000 {ShellText.Quote(Folder)} shows the folders that have many")
         : new($"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new "
-            + "objects", "make room there: kubectl delete what is not needed, or enlarge the disk");
+            + "objects", RoomAdvice);
+
+    /// <summary>Once other files have taken its reserve, a store with value files refuses the update that begins a deletion.</summary>
+    private string RoomAdvice => FreeBytes > 4 * StartBytes ? "make room there: kubectl delete what is not needed, or enlarge the disk"
+        : "make room there: kubectl delete what is not needed. If that is refused, enlarge the disk or delete files by hand, "
+            + $"but none in etcd; du -xh --threshold 100M {ShellText.Quote(Folder)} shows the largest folders";
 
     /// <summary>The default ceiling of each of audit log, history and change logs. Some file systems report no size.</summary>
     public long LogBytes => TotalBytes > 0 ? Math.Clamp(TotalBytes / LogParts, LogBytesMin, LogBytesMax) : LogBytesMax;

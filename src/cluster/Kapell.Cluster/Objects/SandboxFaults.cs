@@ -4,7 +4,9 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>Finds the nodes whose containerd cannot start a pod because of its database or a CNI plugin. CRI reports that only as text.</summary>
+/// <summary>
+/// Finds the nodes whose containerd cannot start a pod because of its database or a CNI plugin. CRI reports that only as text.
+/// </summary>
 internal sealed class SandboxFaults(IEnumerable<KubeObject> pods)
 {
     public const string EventsPath = "/api/v1/events?fieldSelector=reason%3DFailedCreatePodSandBox";

@@ -66,7 +66,7 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
             if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_fullNodes.Contains) is { } full)
             {
                 return new ProblemException($"{workload} waits for room on {full}, whose disk has its claim {VisibleText.Line(claim)}",
-                    $"make room on the disk of {full}");
+                    $"make room on the disk of {full}; it takes pods five minutes later");
             }
         }
 
@@ -83,7 +83,8 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
                 $"kubectl delete pod {pod.Name} --namespace {pod.Namespace} --force; only if {node} is off, since it would run twice");
         }
 
-        JsonElement held = pod.Status.Items("containerStatuses").Select(static c => c.Get("state", "waiting"))
+        JsonElement held = pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
+            .Select(static c => c.Get("state", "waiting"))
             .FirstOrDefault(static w => w.Text("reason") is LocalPathName.OverrunReason or LocalPathName.MissingReason);
         if (held.Text("reason") == LocalPathName.MissingReason)
         {
@@ -94,7 +95,8 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
         if (held.Has("reason"))
         {
             return new ProblemException($"{workload} is stopped: {VisibleText.Line(held.Text("message").Trim())}",
-                $"make room on the disk of {VisibleText.Line(node)}; or raise the claim with kubectl edit pvc --namespace {pod.Namespace}");
+                $"make room on the disk of {VisibleText.Line(node)}; a claim that is exceeded may be raised instead, "
+                    + $"with kubectl edit pvc --namespace {pod.Namespace}");
         }
 
         return null;

@@ -22,7 +22,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     private static readonly TimeSpan EndsWithin = TimeSpan.FromSeconds(30);
 
     private readonly EvictionSettings _settings = services.Options.Eviction;
-    private readonly ScratchOverruns _scratch = new();
+    private readonly ScratchOverruns[] _scratch = [new(ScratchOverruns.Bytes), new(ScratchOverruns.Inodes)];
     private IReadOnlySet<string> _conditions = new HashSet<string>();
     private DateTimeOffset _limitsAt;
     private DateTimeOffset _idleUntil;
@@ -154,9 +154,9 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     /// <returns>True if a pod was evicted; see <see cref="ScratchOverruns"/>.</returns>
     private async Task<bool> SaveDiskAsync(IReadOnlyDictionary<string, NodeSignal> signals, DateTimeOffset now, CancellationToken stopping)
     {
-        const string Signal = "nodefs.available";
-        if (!_settings.BeyondClaims || _settings.EvictFor.Contains(Signal) || now < _scratchDue
-            || !signals.TryGetValue(Signal, out NodeSignal disk) || !_scratch.WantsSizes(disk))
+        ScratchOverruns[] asking = [.. _scratch.Where(scratch => _settings.BeyondClaims && !_settings.EvictFor.Contains(scratch.Signal)
+            && signals.TryGetValue(scratch.Signal, out NodeSignal disk) && scratch.WantsSizes(disk))];
+        if (asking.Length == 0 || now < _scratchDue)
         {
             return false;
         }
@@ -166,15 +166,18 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         PodWorker[] running = [.. workers().Where(static w => w.Termination is null)];
         IReadOnlyList<PodConsumption> sizes = await MeasureAsync(running, withStorage: true, stopping);
         _scratchDue = now + ((services.Time.GetSteadyNow() - now) * 20);
-        if (_scratch.Find(sizes, disk, services.Time.GetUtcNow()) is not (Pod pod, Termination verdict))
+        foreach (ScratchOverruns scratch in asking)
         {
-            return false;
+            if (scratch.Find(sizes, signals[scratch.Signal]) is (Pod pod, Termination verdict))
+            {
+                PodWorker worker = running.First(w => w.Pod.Uid == pod.Uid);
+                Evict(worker, verdict, scratch.Signal);
+                _victim = (worker, services.Time.GetSteadyNow() + EndsWithin, IsSoft: false);
+                return true;
+            }
         }
 
-        PodWorker worker = running.First(w => w.Pod.Uid == pod.Uid);
-        Evict(worker, verdict, Signal);
-        _victim = (worker, services.Time.GetSteadyNow() + EndsWithin, IsSoft: false);
-        return true;
+        return false;
     }
 
     private async Task<IReadOnlyList<PodConsumption>> MeasureAsync(PodWorker[] of, bool withStorage, CancellationToken cancellation)

@@ -18,20 +18,23 @@ internal sealed record ClaimOverrun(string Message, string[] PodUids, long Grace
 /// Stopping a pod frees nothing, so a volume counts only if it grows while the disk is short. A claim may also be larger than the disk; its
 /// pod runs until the last room, without which the store would stop. Thread-safe.
 /// </summary>
+/// <param name="lastRoom">See <see cref="LastRoomWatch"/>.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log)
+internal sealed class ClaimOverruns(
+    KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log,
+    long lastRoom = ClaimOverruns.UsualLastRoom)
 {
     /// <summary>The disk is short when less than a fifth of it is free, or than this. At 15%, the node takes no new pods.</summary>
     private const long ShortMin = 512L << 20;
+
+    /// <summary>The free bytes that no volume may take. Below half of them, the store gives up its reserve.</summary>
+    private const long UsualLastRoom = 128L << 20;
 
     /// <summary>A folder is measured again after this many times its last walk, or once an eighth of the room is gone.</summary>
     private const int WalkPauses = 20;
 
     /// <summary>Growth counts for this long, so that a database that has weeks of room left keeps running.</summary>
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
-
-    /// <summary>The time from a verdict to the end of a pod without a grace period.</summary>
-    private static readonly TimeSpan StopTakes = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(50), PauseMax = TimeSpan.FromSeconds(2);
     private readonly ConcurrentDictionary<(string PodUid, string Folder), Claim> _claims = new();
 
@@ -40,10 +43,9 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
     /// <summary>The folders whose pods were stopped since the disk became short.</summary>
     private readonly StoppedVolumes _stopped = new(Path.Combine(options.RootDir, "stopped-claims"), log);
+    private readonly LastRoomWatch _lastRoom = new(lastRoom);
     private (long Available, long At) _lastLook;
-
-    /// <summary>The free bytes that no volume may take; 0 for none. Below half of them, the store gives up its reserve.</summary>
-    public long LastRoom { get; init; } = 128L << 20;
+    private bool _countsInodes;
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
     /// <exception cref="VolumeException">The pod has not started, and its predecessor was stopped for this volume.</exception>
@@ -59,7 +61,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         if (!hasStarted && _stopped.Contains(folder) && ShortDisk() is { } disk)
         {
             Sample size = Measure(folder, disk).Last;
-            if (size.Bytes - claim.Bytes > disk.AvailableBytes || disk.AvailableBytes < 2 * LastRoom)
+            if (size.Bytes - claim.Bytes > disk.AvailableBytes || disk.AvailableBytes < 2 * lastRoom)
             {
                 throw new VolumeException(MessageOf(claim, size)) { Reason = LocalPathName.OverrunReason };
             }
@@ -100,71 +102,82 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         return TimeSpan.FromSeconds(Math.Clamp(seconds, PauseMin.TotalSeconds, PauseMax.TotalSeconds));
     }
 
-    /// <summary>Finds the volume of these pods that fills the disk, and holds back its next pods. Null if there is none.</summary>
-    public ClaimOverrun? Find(IReadOnlySet<string> podUids)
+    /// <summary>Finds the volumes of these pods that fill the disk, and holds back their next pods.</summary>
+    /// <remarks>Only one loop may call this.</remarks>
+    public IReadOnlyList<ClaimOverrun> Find(IReadOnlySet<string> podUids)
     {
         if (ShortDisk() is not { } disk)
         {
             _growths.Clear();
             _stopped.Clear();
-            return null;
+            _lastRoom.Forget();
+            return [];
         }
 
         ILookup<Claim, string> writers = _claims.Where(c => podUids.Contains(c.Key.PodUid))
             .ToLookup(static c => c.Value, static c => c.Key.PodUid);
-        List<(Claim Claim, Growth Growth)> suspects = FindSuspects(writers.Select(static w => w.Key), disk);
-        if (suspects.Count == 0)
+        Dictionary<Claim, Growth> growths = MeasureAll(writers.Select(static w => w.Key), disk);
+        Dictionary<string, long> sizes =
+            growths.DistinctBy(static g => g.Key.Folder).ToDictionary(static g => g.Key.Folder, static g => g.Value.Last.Bytes);
+        if (_countsInodes != disk.BytesPerInode.HasValue)
+        {
+            _countsInodes = !_countsInodes;
+            _lastRoom.Forget(); // Bytes and inodes cannot be compared.
+        }
+
+        string[] folders = _lastRoom.Find(sizes, disk.AvailableBytes, time.GetElapsedTime(0));
+        if (folders.Length == 0 && FurthestBeyondItsClaim(growths, disk) is { } furthest)
+        {
+            folders = [furthest.Folder];
+        }
+
+        Array.ForEach(folders, _stopped.Add);
+        return [.. growths.Where(g => folders.Contains(g.Key.Folder)).Select(g =>
+            new ClaimOverrun(MessageOf(g.Key, g.Value.Last), [.. writers[g.Key]], GraceSeconds(g.Value, disk, folders.Length)))];
+    }
+
+    /// <summary>Of the volumes whose excess over their claim is more than the disk's free space, the one that fills the disk.</summary>
+    private static Claim? FurthestBeyondItsClaim(Dictionary<Claim, Growth> growths, Room disk)
+    {
+        KeyValuePair<Claim, Growth>[] suspects = [.. growths.Where(g => g.Value.Last.Bytes - g.Key.Bytes > disk.AvailableBytes)];
+        if (suspects.Length == 0)
         {
             return null;
         }
 
-        (Claim claim, Growth growth) = suspects.MaxBy(static s => s.Growth.Bytes);
+        (Claim claim, Growth growth) = suspects.MaxBy(static s => s.Value.Bytes);
         bool hasGrownMuch = growth.Bytes > disk.AvailableBytes / 8;
-        bool areSuspectsTheCause = suspects.Sum(static s => Math.Max(0, s.Growth.Bytes)) >= growth.LostRoom / 2;
-        if (!hasGrownMuch || !areSuspectsTheCause)
-        {
-            return null;
-        }
-
-        _stopped.Add(claim.Folder);
-        long grace = (long)(disk.AvailableBytes / 4 / Math.Max(1, BytesPerSecond(growth)));
-        return new ClaimOverrun(MessageOf(claim, growth.Last), [.. writers[claim]], grace);
+        bool areSuspectsTheCause = suspects.Sum(static s => Math.Max(0, s.Value.Bytes)) >= growth.LostRoom / 2;
+        return hasGrownMuch && areSuspectsTheCause ? claim : null;
     }
 
     private static string MessageOf(Claim claim, Sample size) =>
         $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds "
         + (size.Files is { } files ? $"{files} files" : $"{size.Bytes >> 20} MiB")
-        + ", and has nearly filled the node's disk. Its files stay. Its pods start again once the disk has room. ";
+        + (size.Bytes > claim.Bytes ? ", and has nearly filled the node's disk" : ", and has grown on a disk that is nearly full")
+        + ". Its files stay. Its pods start again once the disk has room. ";
 
     private Room? ShortDisk() => Room.Of(fileSystem(options.RootDir)) is { } disk
         && disk.AvailableBytes < Math.Max(disk.CapacityBytes / 5, ShortMin) ? disk : null;
 
-    private double BytesPerSecond(Growth growth)
+    /// <param name="volumes">The number of volumes that share the room while their pods end.</param>
+    private long GraceSeconds(Growth growth, Room disk, int volumes)
     {
-        double seconds = time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds;
-        return Math.Max(0, growth.Last.Bytes - growth.Previous.Bytes) / Math.Max(0.001, seconds);
+        double seconds = Math.Max(0.001, time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds);
+        double bytesPerSecond = (growth.Last.Bytes - growth.Previous.Bytes) / seconds;
+        return (long)(disk.AvailableBytes / 4 / Math.Max(1, Math.Max(volumes * bytesPerSecond, _lastRoom.BytesPerSecond)));
     }
 
-    /// <summary>
-    /// Measures the volumes. Returns those whose excess over their claim is more than the disk's free space, and those that are about to
-    /// take the <see cref="LastRoom"/>.
-    /// </summary>
-    private List<(Claim Claim, Growth Growth)> FindSuspects(IEnumerable<Claim> claims, Room disk)
+    private Dictionary<Claim, Growth> MeasureAll(IEnumerable<Claim> claims, Room disk)
     {
-        List<(Claim, Growth)> found = [];
+        Dictionary<Claim, Growth> found = [];
 
         // A volume on a disk of its own harms neither the store nor the other pods.
         foreach (Claim claim in claims.Where(c => fileSystem(c.Folder)?.CapacityBytes == disk.CapacityBytes))
         {
             try
             {
-                Growth growth = Measure(claim.Folder, disk);
-                double untilStopped = BytesPerSecond(growth) * (StopTakes + growth.Last.Took).TotalSeconds;
-                bool takesLastRoom = LastRoom > 0 && disk.AvailableBytes - untilStopped < LastRoom;
-                if (takesLastRoom || growth.Last.Bytes - claim.Bytes > disk.AvailableBytes)
-                {
-                    found.Add((claim, growth));
-                }
+                found[claim] = Measure(claim.Folder, disk);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

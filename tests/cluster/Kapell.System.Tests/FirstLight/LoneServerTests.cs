@@ -45,7 +45,7 @@ public sealed class LoneServerTests() : FirstLightTest(shared: null)
               volumeMounts: [{name: v, mountPath: /data}]
             """), "create -f -");
 
-        await kubectl.UntilAsync("Evicted.*nearly filled", "get pod filler -o 'jsonpath={.status.reason} {.status.message}'");
+        await kubectl.UntilAsync("Evicted.*nearly full", "get pod filler -o 'jsonpath={.status.reason} {.status.message}'");
         await kubectl.UntilAsync("created", "create configmap later");
         await Machine.RunAsync($"[ -s {Small}/data/volumes/*/rows ]");
         await Machine.RunAsync($"kapell down --now --data-dir {Small}/data && umount --recursive {Small}");

@@ -57,14 +57,34 @@ public sealed class ClaimOverrunTests : IDisposable
         HashSet<string> pods = ["db"];
         overruns.Add("db", volume, hasStarted: false);
         _disk = _disk with { AvailableBytes = free * MiB };
-        Assert.Null(overruns.Find(pods));
+        Assert.Empty(overruns.Find(pods));
         _time.Advance(TimeSpan.FromSeconds(seconds));
-        Grow("huge", 4);
+        Grow("huge", 5);
 
-        Assert.Equal(isStopped, overruns.Find(pods) is not null);
+        Assert.Equal(isStopped, overruns.Find(pods).Count == 1);
         Assert.Equal(isStopped, Record.Exception(() => overruns.Add("next", volume, hasStarted: false)) is VolumeException);
         _disk = _disk with { AvailableBytes = 40 * MiB };
         overruns.Add("next", volume, hasStarted: false);
+    }
+
+    [Theory]
+    [InlineData(6, 0, 6)]
+    [InlineData(1, 0, 1)]
+    [InlineData(2, 9, 0)]
+    public void Volumes_that_take_the_last_room_together_are_stopped_but_not_a_slow_one(int runaways, int byOthers, int stopped)
+    {
+        LastRoomWatch watch = new(lastRoom: 128 * MiB);
+        (long available, string[] found) = (500 * MiB, []);
+        for (int second = 0; found.Length == 0 && available > 64 * MiB; second++)
+        {
+            Dictionary<string, long> sizes = Enumerable.Range(0, runaways).ToDictionary(static n => $"runaway-{n}", _ => second * MiB);
+            sizes["slow"] = second * MiB / 10;
+            found = watch.Find(sizes, available, TimeSpan.FromSeconds(second));
+            available -= ((runaways + byOthers) * MiB) + (MiB / 10);
+        }
+
+        Assert.Equal(Enumerable.Range(0, stopped).Select(static n => $"runaway-{n}"), found);
+        Assert.True(stopped == 0 || available / MiB is > 96 and < 140, $"{available / MiB} MiB are left");
     }
 
     [Fact]
@@ -146,7 +166,7 @@ public sealed class ClaimOverrunTests : IDisposable
         Assert.StartsWith("The claim shop/runaway of 2 MiB holds 12 MiB", held.Message, StringComparison.Ordinal);
 
         _overruns.Add("next", Volume("runaway", "20Mi", 8), hasStarted: false);
-        Assert.Null(_overruns.Find(new HashSet<string> { "next", "idle" }));
+        Assert.Empty(_overruns.Find(new HashSet<string> { "next", "idle" }));
     }
 
     [Fact]
@@ -183,17 +203,14 @@ public sealed class ClaimOverrunTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     /// <summary>By default there is no last room, so that a few MiB can show the rule for volumes beyond their claims.</summary>
-    private ClaimOverruns Start(long lastRoom = 0)
+    private ClaimOverruns Start(long lastRoom = int.MinValue)
     {
         KubeletOptions options = new() { NodeName = "n", RootDir = _folder.Path, PodLogsDir = "", RuntimeEndpoint = "" };
         options = options with { LocalPathDir = _folder.Path };
-        return new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog())
-        {
-            LastRoom = lastRoom,
-        };
+        return new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog(), lastRoom);
     }
 
-    private ClaimOverrun? Find() => _overruns.Find(new HashSet<string> { "within", "beyond", "furthest" });
+    private ClaimOverrun? Find() => _overruns.Find(new HashSet<string> { "within", "beyond", "furthest" }).SingleOrDefault();
 
     private void Take(int mebibytes) => _disk = _disk with { AvailableBytes = _disk.AvailableBytes - (mebibytes * MiB) };
 

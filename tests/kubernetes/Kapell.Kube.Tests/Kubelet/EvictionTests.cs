@@ -30,14 +30,35 @@ public sealed class EvictionTests
     [InlineData(400, 2000, """ "requests":{"ephemeral-storage":"2Gi"} """, false)]
     public void A_pod_whose_scratch_files_take_the_last_room_is_evicted(long free, long used, string resources, bool isEvicted)
     {
-        static PodConsumption Using(Pod pod, long mebibytes) => new(pod, 0, new Dictionary<string, decimal>(), 0,
-            PodStorage.None with { Volumes = new Dictionary<string, StorageUse> { ["tmp"] = new(mebibytes * MiB, 1) } });
-        Pod old = new(new KubeObject("""{"metadata":{"uid":"old","creationTimestamp":"2020-01-01T00:00:00Z"},"spec":{}}"""u8));
-        PodConsumption[] pods = [Using(old, 5000), Using(Named("writer", resources: resources), used)];
+        PodConsumption steady = WithScratch(Named("steady"), new(5000 * MiB, 1));
+        PodConsumption writer = WithScratch(Named("writer", resources: resources), new(used * MiB, 1));
+        ScratchOverruns overruns = new(ScratchOverruns.Bytes);
+        Pod? Look(long mebibytes, params PodConsumption[] pods) =>
+            new NodeSignal(mebibytes * MiB, 10_000 * MiB) is var disk && overruns.WantsSizes(disk) ? overruns.Find(pods, disk)?.Pod : null;
 
-        Pod? victim = new ScratchOverruns().Find(pods, new NodeSignal(free * MiB, 10_000 * MiB), DateTimeOffset.UtcNow)?.Pod;
+        Assert.Null(Look(9000));
+        Assert.Null(Look(4000, steady));
+        Assert.Equal(isEvicted ? "writer" : null, Look(free, steady, writer)?.Uid);
+    }
 
-        Assert.Equal(isEvicted ? "writer" : null, victim?.Uid);
+    [Theory]
+    [InlineData(150, true)]
+    [InlineData(40, false)]
+    public void Replicas_whose_scratch_files_fill_the_disk_together_are_evicted(long each, bool isEvicted)
+    {
+        ScratchOverruns overruns = new(ScratchOverruns.Bytes);
+        Assert.Null(overruns.Find([], new NodeSignal(2800 * MiB, 10_000 * MiB)));
+        PodConsumption[] replicas = [.. Enumerable.Range(0, 16).Select(n => WithScratch(Named($"web-{n}"), new(each * MiB, 1)))];
+        Assert.Equal(isEvicted, overruns.Find(replicas, new NodeSignal(400 * MiB, 10_000 * MiB)) is not null);
+    }
+
+    [Fact]
+    public void A_pod_whose_scratch_files_take_the_last_inodes_is_evicted()
+    {
+        ScratchOverruns overruns = new(ScratchOverruns.Inodes);
+        Assert.Null(overruns.Find([], new NodeSignal(19_000, 20_000)));
+        Termination? verdict = overruns.Find([WithScratch(Named("writer"), new(MiB, 17_500))], new NodeSignal(1500, 20_000))?.Verdict;
+        Assert.Contains("17500 files", verdict?.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -199,6 +220,9 @@ public sealed class EvictionTests
         await kubelet.Clock.UntilAsync(() => machine.Delay is not null);
         Assert.False(kubelet.Services.IsShuttingDown);
     }
+
+    private static PodConsumption WithScratch(Pod pod, StorageUse use) => new(pod, 0, new Dictionary<string, decimal>(), 0,
+        PodStorage.None with { Volumes = new Dictionary<string, StorageUse> { ["tmp"] = use } });
 
     private static JsonElement Disruption(KubeletFixture kubelet, Pod pod) =>
         kubelet.Status(pod).Items("conditions").FirstOrDefault(static c => c.Text("type") == "DisruptionTarget");
