@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -19,7 +21,10 @@ internal sealed class DownloadFolder : IDisposable
         Delete(); // of an interrupted restore
         if (elsewhere is not null)
         {
-            string target = Path.Combine(Path.GetFullPath(elsewhere), Prefix + Guid.NewGuid().ToString("n"));
+            // Only one restore at a time has this path on this machine. A killed one's link is deleted with its scratch folder.
+            string owner = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{Environment.MachineName} {path}")));
+            string target = Path.Combine(Path.GetFullPath(elsewhere), Prefix + owner[..16]);
+            FolderTree.Delete(target);
             Directory.CreateSymbolicLink(path, Directory.CreateDirectory(target).FullName);
         }
     }

@@ -33,6 +33,7 @@ public sealed class DownloadFolderTests
         using DownloadFolder interrupted = new(one, folder.PathOf("large"));
         using DownloadFolder running = new(other, folder.PathOf("large"));
         File.WriteAllText(Path.Combine(other, "pack"), "");
+        File.Delete(one);
 
         new DownloadFolder(one, folder.PathOf("large")).Dispose();
 
