@@ -295,7 +295,8 @@ internal static class RestoreCommand
                 _ when files.Failed.Contains(claim.Volume) => $"with another backup: {command}",
                 _ when files.Has(claim.Volume) =>
                     $"they are in this folder, and if that node is lost, kapell remove {claim.Node} --move-volumes takes them",
-                _ when files.Found.Contains(claim.Volume) => $"if that node has lost them: {command}",
+                _ when files.Found.Contains(claim.Volume) =>
+                    $"if that node has lost them: {command}. If the node is lost, first kapell remove {claim.Node} --abandon-volumes",
                 _ => $"the backup has none, but an earlier one may: {command}",
             };
             output.WriteLine(ClusterHints.Address(VisibleText.Line($"left out: the files of {claim}; {advice}")));

@@ -234,7 +234,8 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         (ClaimGroup group, bool keepsFiles) = await rewind.CheckAsync(claim, copy, stopsPods: replaces, stopping);
         string target = replaces ? name : $"{group.Namespace}/{newName}";
         string fate = keepsFiles ? $"{claim.Node} keeps its present files in volumes/.deleted for a week, while there is room"
-            : $"its present files may be ERASED at once, because {claim.Node} is short of room; kapell backup save first keeps them";
+            : $"its present files may be ERASED at once, because {claim.Node} is short of room; "
+                + "kapell backup save --backup-volumes first keeps them";
         output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}"
             + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(name, time.GetUtcNow())));
         if (GoesOn(asks: replaces))

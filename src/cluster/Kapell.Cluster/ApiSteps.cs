@@ -19,9 +19,6 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
     /// <summary>The annotation with <see cref="NodeFacts.Program"/>.</summary>
     private const string ProgramAnnotation = "kapell.io/program";
 
-    /// <summary>The ConfigMap with the time of each removal, which the API server's RemovedNodes reads.</summary>
-    private static readonly ObjectKey RemovedNodes = new("kube-system", "kapell-removed-nodes");
-
     /// <summary>The ConfigMap with <see cref="ApiFacts.ProgramsWithoutNode"/>.</summary>
     private static readonly ObjectKey Programs = new("kube-system", "kapell-programs");
 
@@ -38,7 +35,7 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
             return (await api.TryGetAsync("/readyz", stopping)).Good ? null : member.Name;
         }));
         KubeList nodes = await client.ListAsync(Resources.Nodes, "", stopping);
-        KubeObject? removed = await client.FindAsync(Resources.ConfigMaps, RemovedNodes, stopping);
+        KubeObject? removed = await client.FindAsync(Resources.ConfigMaps, JoinRights.RemovedNodes, stopping);
         ApiFacts facts = new(
             [.. nodes.Items.Select(static n => new NodeFacts(n.Name, n.IsReady(), n.Annotations.ContainsKey(OwnNode.Machine),
                 n.Annotations.GetValueOrDefault(KeyUsers.Annotation, ""), n.Annotations.GetValueOrDefault(ProgramAnnotation, "")))],
@@ -76,7 +73,7 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                 int revoked = await new KeyUsers(client, layout).RevokeInvitationsAsync(stopping);
                 return revoked == 0 ? "" : $"{CountedNoun.Of(revoked, "invitation")} revoked, which a removed server may know";
             case RevokeNode revoke:
-                await client.SetDataAsync(RemovedNodes, revoke.Name, KubeTime.Format(time.GetUtcNow()), stopping);
+                await client.SetDataAsync(JoinRights.RemovedNodes, revoke.Name, KubeTime.Format(time.GetUtcNow()), stopping);
                 await IfNodeExistsAsync(revoke.Name, key => client.DeleteAsync(Resources.Nodes, key, DeleteOptions.None, stopping),
                     stopping);
                 return "";

@@ -62,6 +62,36 @@ public sealed class VolumeMoveTests
         await AServerOfAnotherNameTakesTheRestoredVolumesAsync(server);
     }
 
+    [Fact]
+    public async Task A_claim_that_has_moved_twice_returns_from_a_file_once_its_node_is_removed()
+    {
+        const string Outdated = @"kubectl get pv -o 'jsonpath={.items[0].metadata.annotations.kapell\.io/old-copy-on}'";
+        const string Restore = "kapell restore /tmp/left.backup --only default/pvc/left";
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 2);
+        Shell server = lab.On("server");
+        await server.UntilAsync("kubectl wait --for=condition=Ready node/node1 node/node2");
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim,
+              metadata: {name: left, annotations: {volume.kubernetes.io/selected-node: server}},
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+            """);
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/left --timeout=3m");
+        await server.RunAsync("cd /var/lib/kapell/volumes/pvc-* && echo kept >file");
+        await server.UntilAsync("kapell volumes move default/left node1");
+        await server.UntilAsync("kapell volumes move default/left node2");
+        await server.SaysAsync("^server,node1$", Outdated);
+        await server.RunAsync("kapell backup save /tmp/left.backup --backup-volumes");
+
+        await lab.LabAsync("kill", "node2");
+        await server.RefusesAsync("first kapell remove node2 --abandon-volumes", Restore);
+        await server.RunAsync("kapell remove node2 --abandon-volumes");
+        await server.SaysAsync("node2 is removed, so its files come from the backup to server", Restore);
+        await server.SaysAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
+        await server.SaysAsync("^node1,node2$", Outdated);
+        await server.SaysAsync("default/left +server", "kapell volumes");
+    }
+
     private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)
     {
         await server.RunAsync("kapell backup save /tmp/last.backup --backup-volumes && cp /var/lib/kapell/pki/recovery-phrase /tmp/phrase");
@@ -124,6 +154,13 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/undone --timeout=3m");
         string volume = (await server.RunAsync("kubectl get pvc undone -o 'jsonpath={.spec.volumeName}'")).Trim();
         string file = $"/var/lib/kapell/volumes/{volume}/undone";
+        await server.ApplyAsync("""
+            {apiVersion: batch/v1, kind: CronJob, metadata: {name: nightly}, spec: {suspend: true, schedule: '@daily', jobTemplate: {spec: {
+              template: {spec: {restartPolicy: Never, nodeSelector: {kubernetes.io/hostname: server},
+                containers: [{name: a, image: busybox}], volumes: [{name: v, persistentVolumeClaim: {claimName: undone}}]}}}}}}
+            """);
+        await server.RefusesAsync("the pod of nightly selects other nodes", "kapell volumes move default/undone node1");
+        await server.RunAsync("kubectl delete cronjob nightly");
         await server.RunAsync($"echo before >{file} && kapell backup save /tmp/before.backup && kapell volumes move default/undone node1");
         await node.RunAsync($"echo after >{file}");
         await server.RunAsync($"kubectl delete pvc undone && kubectl wait --for=delete pv/{volume} --timeout=3m");

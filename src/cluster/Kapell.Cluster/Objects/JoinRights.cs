@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Core.Tokens;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
@@ -17,6 +18,9 @@ internal static class JoinRights
     private const string ReaderRole = "kapell:cluster-info";
     private const string Requests = "system:certificates.k8s.io:certificatesigningrequests";
     private const string Rbac = "rbac.authorization.k8s.io";
+
+    /// <summary>The ConfigMap with the time of each removal, from which on the API server refuses a machine's certificates.</summary>
+    public static readonly ObjectKey RemovedNodes = new("kube-system", "kapell-removed-nodes");
 
     /// <param name="disabled">The components that are disabled in the cluster.</param>
     /// <returns>The error text, or null on success.</returns>

@@ -135,6 +135,12 @@ internal sealed class ClaimRestore(
             return null;
         }
 
+        if (claim.Node != node && !files.IsShared && files.IsSaved(claim.Volume) && await IsRemovedAsync(claim.Node, stopping))
+        {
+            await (isDryRun ? Task.CompletedTask : TakeOverAsync(volume, claim, stopping));
+            return $"{claim.Node} is removed, so its files come from the backup to {node}";
+        }
+
         try
         {
             VolumeContent content = claim.Node == node ? files.Look(claim.Volume) : await nodes.LookAsync(claim, stopping);
@@ -169,10 +175,34 @@ internal sealed class ClaimRestore(
                 return null; // The backup has nothing to give to that node.
             }
 
-            throw new UpException($"its files on {claim.Node} cannot be checked or written: {Polling.Reason(e)}. If that node is lost, "
-                + $"delete the claim and the volume {claim.Volume}: the backup's files then come to this server",
-                "run the same command again");
+            throw new UpException($"its files on {claim.Node} cannot be checked or written: {Polling.Reason(e)}",
+                $"run the same command again. If that node is lost, first kapell remove {claim.Node} --abandon-volumes: "
+                    + "the backup's files then come to this server");
         }
+    }
+
+    /// <summary>A Node that was only deleted comes back with its kubelet, and with newer files.</summary>
+    private async Task<bool> IsRemovedAsync(string name, CancellationToken stopping) =>
+        await BackupObjects.FindAsync(live, Resources.Nodes, new ObjectKey("", name), stopping) is null
+        && await BackupObjects.FindAsync(live, Resources.ConfigMaps, JoinRights.RemovedNodes, stopping) is { } removals
+        && removals.Root.Get("data").Has(name);
+
+    /// <summary>Restores a removed node's volume on this server, and only then ties it here.</summary>
+    private async Task TakeOverAsync(KubeObject volume, LocalClaim claim, CancellationToken stopping)
+    {
+        if (files.IsOnDisk(claim.Volume))
+        {
+            throw new UpException($"{files.PathOf(claim.Volume)} has files, which may be newer than the backup's",
+                $"kapell volumes move {claim.Name} {node} takes them; or move that folder away, and run the same command again");
+        }
+
+        // While this server is listed as outdated, its provisioner would set the restored folder aside.
+        string outdated = string.Join(',', VolumeHold.OldCopiesOf(volume).Append(claim.Node).Except([node]));
+        JsonObject marks = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [VolumeHold.OldCopy] = outdated } } };
+        await live.PatchAsync(Resources.PersistentVolumes, volume.Key, PatchKind.Merge, marks, stopping);
+        await files.RestoreAsync(claim.Volume, stopping);
+        JsonObject tie = new() { ["spec"] = new JsonObject { ["nodeAffinity"] = VolumeHold.Affinity(node, hold: null) } };
+        await live.PatchAsync(Resources.PersistentVolumes, volume.Key, PatchKind.Merge, tie, stopping);
     }
 
     private static bool IsDeletedWithClaim(KubeObject volume) => volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
@@ -231,7 +261,7 @@ internal sealed class ClaimRestore(
             return saved;
         }
 
-        string home = claim.Node;
+        string? keeper = null;
         WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
         bool wantsKept = !files.IsShared && (IsUndo || !files.IsSaved(claim.Volume));
         IEnumerable<KubeObject> all = wantsKept ? (await live.ListAsync(Resources.Nodes, "", stopping)).Items : [];
@@ -239,11 +269,19 @@ internal sealed class ClaimRestore(
         {
             if (other == node ? files.IsKept(claim.Volume, wanted) : await HasKeptAsync(claim with { Node = other }, wanted, stopping))
             {
-                home = other;
+                keeper = other;
                 break;
             }
         }
 
+        string? silent = all.FirstOrDefault(n => n.Name != claim.Node && (!n.IsReady() || _silentNodes.Contains(n.Name)))?.Name;
+        if (keeper is null && IsUndo && silent is not null && !await IsInPlaceAsync(claim, stopping))
+        {
+            throw new UpException($"{claim.Node} has not kept its files; if it had moved, they may be on {silent}, which does not answer",
+                $"start {silent}; if it is lost, kapell remove {silent}. Without --at, a backup's file gives its own copy");
+        }
+
+        string home = keeper ?? claim.Node;
         if (home == claim.Node && VolumeHold.Of(saved) is null)
         {
             return saved;
@@ -253,6 +291,9 @@ internal sealed class ClaimRestore(
         moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
         return KubeObject.From(moved);
     }
+
+    private async Task<bool> IsInPlaceAsync(LocalClaim claim, CancellationToken stopping) =>
+        claim.Node == node ? files.IsOnDisk(claim.Volume) : await LookElsewhereAsync(claim, stopping) == VolumeContent.Files;
 
     /// <returns>False also for a node that has no local volumes, such as a simulated one, or that does not answer.</returns>
     private async Task<bool> HasKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -13,6 +14,9 @@ namespace Kapell.Cluster.Volumes;
 /// <param name="Pods">The pods that use them and have not finished.</param>
 internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyList<KubeObject> Pods)
 {
+    /// <summary>The pods that a Deployment, a CronJob or a suspended Job would create for the claims.</summary>
+    public IReadOnlyList<KubeObject> Planned { get; init; } = [];
+
     public string Namespace => KeyOf(Claims[0].Name).Namespace;
 
     /// <summary>True if the claim is a generic ephemeral volume, which goes with its pod.</summary>
@@ -43,21 +47,21 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
         ?? throw new UpException($"there is no claim {name} with a local-path volume",
             "kapell volumes lists them; kapell restore --help shows how --only brings a deleted claim back");
 
-    /// <summary>Finds the claims that are tied to one by their pods, also by those that a Deployment or CronJob will create.</summary>
+    /// <summary>Finds the claims that are tied to one by their pods, also by those that are <see cref="Planned"/>.</summary>
     public static async Task<ClaimGroup> OfAsync(
         KubeClient client, LocalClaim first, IEnumerable<LocalClaim> all, CancellationToken stopping)
     {
         IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, KeyOf(first.Name).Namespace, stopping)).Items;
-        List<string[]> planned = await ListPlannedAsync(client, KeyOf(first.Name).Namespace, stopping);
+        List<KubeObject> planned = await ListPlannedAsync(client, KeyOf(first.Name).Namespace, stopping);
         for (ClaimGroup group = new([first], []); ;)
         {
             KubeObject[] users = [.. pods.Where(pod => !HasFinished(pod) && group.IsUsedBy(pod))];
             IEnumerable<string> used = users.SelectMany(static pod => ClaimsOf(pod).Except(EphemeralOf(pod)))
-                .Concat(planned.Where(names => group.Claims.Any(claim => names.Contains(claim.Name))).SelectMany(static names => names));
+                .Concat(planned.Where(group.IsUsedBy).SelectMany(ClaimsOf));
             LocalClaim[] claims = [.. group.Claims.Union(all.IntersectBy(used, static claim => claim.Name))];
             if (claims.Length == group.Claims.Count || users.SelectMany(EphemeralOf).Contains(first.Name))
             {
-                return group with { Pods = users };
+                return group with { Pods = users, Planned = [.. planned.Where(group.IsUsedBy)] };
             }
 
             group = new ClaimGroup(claims, users);
@@ -74,15 +78,24 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
 
     public override string ToString() => string.Join(" and ", Claims.Select(static claim => claim.Name));
 
-    /// <summary>Lists the claims of each pod template, because a workload may have no pod at present.</summary>
-    private static async Task<List<string[]>> ListPlannedAsync(KubeClient client, string space, CancellationToken stopping)
+    /// <summary>Makes a pod of each template, named after its workload, because that may have no pod at present.</summary>
+    private static async Task<List<KubeObject>> ListPlannedAsync(KubeClient client, string space, CancellationToken stopping)
     {
-        IEnumerable<JsonElement> templates = (await client.ListAsync(Resources.Deployments, space, stopping)).Items
-            .Select(static deployment => deployment.Spec.Get("template"))
-            .Concat((await client.ListAsync(Resources.CronJobs, space, stopping)).Items
-                .Select(static job => job.Spec.Get("jobTemplate", "spec").Get("template")));
-        return [.. templates.Select(template => template.Get("spec").Items("volumes")
-            .Select(volume => $"{space}/{volume.Get("persistentVolumeClaim").Text("claimName")}").ToArray())];
+        KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
+        {
+            ["metadata"] = new JsonObject { ["namespace"] = space, ["name"] = $"of {workload.Name}", ["uid"] = workload.Uid },
+            ["spec"] = JsonObject.Create(template.Get("spec")),
+        });
+
+        IReadOnlyList<KubeObject> deployments = (await client.ListAsync(Resources.Deployments, space, stopping)).Items;
+        IReadOnlyList<KubeObject> jobs = (await client.ListAsync(Resources.CronJobs, space, stopping)).Items;
+        IEnumerable<KubeObject> suspended =
+            (await client.ListAsync(Resources.Jobs, space, stopping)).Items.Where(static job => job.Spec.Bool("suspend"));
+        return
+        [
+            .. deployments.Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
+            .. jobs.Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
+        ];
     }
 
     private static IEnumerable<string> EphemeralOf(KubeObject pod) =>

@@ -38,7 +38,9 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
         return allowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
             ? SavedCopy.Empty
             : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
-                $"start {claim.Node}; or try a server that kapell volumes names; or put a backup with its files into {layout.Backups}. "
+                $"start {claim.Node}; or try a server that kapell volumes names; or, with a backup or bucket that has its files: "
+                    + $"kapell remove {claim.Node} --abandon-volumes, then kapell restore SOURCE --only "
+                    + $"{claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}. "
                     + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
     }
 

@@ -177,7 +177,8 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
             changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
             if (oldCopy is not null)
             {
-                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.OldCopy] = oldCopy;
+                IEnumerable<string> outdated = VolumeHold.OldCopiesOf(volume).Append(oldCopy).Except([node]);
+                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.OldCopy] = string.Join(',', outdated);
             }
 
             await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);

@@ -63,6 +63,17 @@ internal sealed class LostNodes(KubeClient client, ClusterLayout layout, TimePro
         return _isLost[claim.Node] = isLost;
     }
 
+    /// <summary>A person may take longer to confirm a loss than the node takes to reboot.</summary>
+    /// <exception cref="UpException">The node has renewed its Lease since it was found lost.</exception>
+    public async Task RefuseIfBackAsync(string node, CancellationToken stopping)
+    {
+        if (_heartbeats.TryGetValue(node, out (string Renewal, long SeenAt) last)
+            && await FindLeaseAsync(node, stopping) is { } lease && lease.Spec.Text("renewTime") != last.Renewal)
+        {
+            throw new UpException($"{node} is back, and has newer files than the copy", "run the same command again: it takes those");
+        }
+    }
+
     /// <summary>Finds the Ready node that has taken a silent one's address, and would answer in its place.</summary>
     public async Task<string?> FindSuccessorAsync(string name, CancellationToken stopping)
     {
@@ -86,10 +97,13 @@ internal sealed class LostNodes(KubeClient client, ClusterLayout layout, TimePro
         }
     }
 
+    private Task<KubeObject?> FindLeaseAsync(string node, CancellationToken stopping) =>
+        client.FindAsync(Resources.Leases, new ObjectKey("kube-node-lease", node), stopping);
+
     /// <summary>True once this command has seen the node miss two renewals of its Lease, of which four are due in its duration.</summary>
     private async Task<bool> HasMissedHeartbeatsAsync(string node, CancellationToken stopping)
     {
-        KubeObject? lease = await client.FindAsync(Resources.Leases, new ObjectKey("kube-node-lease", node), stopping);
+        KubeObject? lease = await FindLeaseAsync(node, stopping);
         if (lease is null || lease.Spec.Long("leaseDurationSeconds") <= 0)
         {
             return false;

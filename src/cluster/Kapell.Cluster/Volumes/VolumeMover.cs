@@ -125,6 +125,11 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     /// <returns>Waits until the pods are ready again.</returns>
     public async Task<Func<CancellationToken, Task>> RunAsync(VolumeMove move, string scratch, CancellationToken stopping)
     {
+        foreach (string node in move.Copies.Keys.Select(static claim => claim.Node).Distinct())
+        {
+            await _lost.RefuseIfBackAsync(node, stopping);
+        }
+
         HeldClaims held = new(client, _nodes, move.Group, limit, time)
         {
             LostNodes = move.Copies.Keys.Select(static claim => claim.Node).ToHashSet(),
@@ -212,7 +217,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     {
         IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
         IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Select(AsPlanned);
-        NodeFit fit = new(group.Pods, pods, nodes);
+        NodeFit fit = new(group.Pods.Count > 0 ? group.Pods : group.Planned, pods, nodes);
         List<string> refusals = [];
         List<(string Node, long Free)> choices = [];
         foreach (KubeObject node in nodes.Where(node => node.Name == target || (target is null && IsCandidate(node, group))))

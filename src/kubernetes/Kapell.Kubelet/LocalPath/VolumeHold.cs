@@ -14,7 +14,7 @@ internal static class VolumeHold
     /// <summary>The header with which a command proves to a kubelet that it holds the volume.</summary>
     public const string Header = "Kapell-Volume-Hold";
 
-    /// <summary>The annotation of a volume that names a node whose folder of it is outdated.</summary>
+    /// <summary>The annotation of a volume that names the nodes whose folders of it are outdated, with commas between.</summary>
     public const string OldCopy = "kapell.io/old-copy-on";
 
     public const string Hostname = "kubernetes.io/hostname";
@@ -25,7 +25,11 @@ internal static class VolumeHold
     public static IEnumerable<string> NodesOf(KubeObject volume) => ValuesOf(volume, Hostname);
 
     public static bool HasOldCopyOn(KubeObject volume, string node) =>
-        volume.Annotations.GetValueOrDefault(OldCopy) == node && !NodesOf(volume).Contains(node);
+        OldCopiesOf(volume).Contains(node) && !NodesOf(volume).Contains(node);
+
+    /// <summary>A node stays listed, because one that is down may miss any number of moves.</summary>
+    public static string[] OldCopiesOf(KubeObject volume) =>
+        volume.Annotations.GetValueOrDefault(OldCopy, "").Split(',', StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>The node affinity of a volume on a node.</summary>
     /// <param name="hold">Null lets pods use the volume.</param>
