@@ -17,6 +17,7 @@ MOUNTS
   mount -t tmpfs -o mode=755 tmpfs /run
   mkdir -p /run/lab/disk /run/lab/program /run/lab/images /run/lab/.written /run/lab/.work /run/lock
   mount --rbind "$DISK" /run/lab/disk
+  rm -f /run/lab/disk/.boot-room # An overlay that cannot make its work folder, as on a full disk, would be read-only.
   # An overlay lets kapell upgrade replace the program on this machine's disk.
   mkdir -p /run/lab/disk/program /run/lab/disk/.program
   mount -t overlay -o "lowerdir=$PROGRAM,upperdir=/run/lab/disk/program,workdir=/run/lab/disk/.program" overlay /run/lab/program
@@ -111,6 +112,7 @@ cp /run/lab/disk/machine-id /etc/machine-id
 printf '127.0.0.1 localhost\n%s %s\n' "$ADDRESS" "$NAME" >/etc/hosts
 [ ! -e /.etc/hosts ] || grep -v ^127 /.etc/hosts >>/etc/hosts || true
 rm -f /etc/resolv.conf; : >/etc/resolv.conf # with systemd-resolved it is a link into the host's /run
+[ -n "${SHARES+set}" ] || head -c 262144 /dev/zero >/run/lab/disk/.boot-room || echo "the disk is full"
 # Container volumes need shared mount propagation.
 mount --make-rshared /
 echo "machine is up"
