@@ -45,6 +45,8 @@ internal static class RecoverCommand
         if (lost.Value is [Recovery.LastWrites] && !layout.Record.Read().HasPeers())
         {
             StoreRecovery.GiveUpLastWrites(layout);
+            output.WriteLine("The former store keeps the changed parts of its log in wal-as-found. "
+                + $"A claim from after the damage is lost, but its files stay in {layout.Volumes}");
             lostServers = [Recovery.NoServer];
         }
 

@@ -6,6 +6,7 @@ using Kapell.Etcd.Client;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Checkpoints;
 using Kapell.Storage.Wal;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -26,15 +27,9 @@ internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options
         }
 
         using InstanceLock stopped = InstanceLock.Take(layout);
-        try
-        {
-            WalSalvage.CutAtDamage(new FileDisk(), log, aside: Path.Combine(layout.Etcd, "wal-as-found"));
-        }
-        catch (CorruptLogException e)
-        {
-            throw new UpException($"nothing of the store's log can be read: {e.File}: {e.Reason}",
-                "kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes");
-        }
+        FileDisk disk = new();
+        ulong covered = CheckpointFile.Tags(disk, Path.Combine(layout.Etcd, "member", "snap")).DefaultIfEmpty().Max();
+        new WalSalvage(disk, log, aside: Path.Combine(layout.Etcd, "wal-as-found")).Run(covered);
     }
 
     /// <returns>Null if the server runs but its member does not answer.</returns>

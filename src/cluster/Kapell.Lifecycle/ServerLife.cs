@@ -97,7 +97,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             return new Refuse($"{Damaged} and no backup in {facts.DataDir}",
                 "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes. "
                     + $"If only its log is damaged, kapell recover --lost={Recovery.LastWrites} --data-dir "
-                    + $"{ShellText.Quote(facts.DataDir)} gives up the writes from the damage on");
+                    + $"{ShellText.Quote(facts.DataDir)} gives up the writes from the damage on. "
+                    + "Otherwise start anew with another --data-dir, and copy the volumes' files");
         }
 
         bool isMounted = facts.StorePlace == StorePlace.MountPoint;

@@ -44,6 +44,9 @@ internal static class Segment
         return head;
     }
 
+    /// <summary>True if the head is intact, whatever its notes say.</summary>
+    public static bool IsHeadOf(ReadOnlySpan<byte> head, ulong number) => head.StartsWith(MakeHead(number).AsSpan(0, SuccessorOffset));
+
     /// <summary>Notes that the next segment exists, so that its loss is noticed.</summary>
     public static void MarkSuccessor(IDiskFile segment) => segment.Write(SuccessorOffset, SuccessorMark);
 

@@ -18,10 +18,13 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
 
     public long EndOffset { get; private set; } = Segment.HeadBytes;
 
+    /// <summary>Segments with a lower number are ignored.</summary>
+    public ulong FirstSegment { get; init; }
+
     public WalRecovery Run()
     {
         IReadOnlyList<string> names = disk.List(directory);
-        List<ulong> numbers = [.. names.Select(Segment.NumberOf).OfType<ulong>().Order()];
+        List<ulong> numbers = [.. names.Select(Segment.NumberOf).OfType<ulong>().Where(number => number >= FirstSegment).Order()];
         for (int i = 0; i < numbers.Count; i++)
         {
             string file = Path.Combine(directory, Segment.NameOf(numbers[i]));

@@ -195,13 +195,15 @@ public sealed class WriteAheadLogTests
     }
 
     [Theory]
-    [InlineData("missing", -1)]
-    [InlineData("missing", 1)]
-    [InlineData("short", -1)]
-    [InlineData("short", 1)]
-    [InlineData("flipped", 0)]
-    [InlineData("headless", 1)]
-    public void A_salvaged_log_has_the_records_before_its_damage(string fault, int segment)
+    [InlineData("missing", -1, false)]
+    [InlineData("missing", 1, false)]
+    [InlineData("missing", 1, true)]
+    [InlineData("short", -1, false)]
+    [InlineData("short", 1, false)]
+    [InlineData("flipped", 0, false)]
+    [InlineData("flipped", 1, true)]
+    [InlineData("headless", 0, false)]
+    public void A_salvaged_log_has_the_records_before_its_damage_or_after_a_checkpoint(string fault, int segment, bool isCovered)
     {
         MemoryDisk disk = ManySegments(out _);
         List<byte[]> Payloads()
@@ -223,11 +225,12 @@ public sealed class WriteAheadLogTests
             disk.Delete(file);
         }
 
-        WalSalvage.CutAtDamage(disk, Directory, aside: "/aside");
+        new WalSalvage(disk, Directory, aside: "/aside").Run(covered: isCovered ? 1_000_000UL : 0);
 
         List<byte[]> after = Payloads();
-        Assert.InRange(after.Count, 1, before.Count - 1);
-        Assert.Equal(before.Take(after.Count), after);
+        Assert.NotEmpty(after);
+        Assert.Equal(fault == "headless", after.Count == before.Count);
+        Assert.Equal(isCovered ? before.TakeLast(after.Count) : before.Take(after.Count), after);
         Assert.True(fault == "missing" || disk.List("/aside").Contains(Path.GetFileName(file)));
     }
 
