@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Hosting;
 using Microsoft.Extensions.Logging;
@@ -9,7 +10,7 @@ namespace Kapell.Cluster;
 /// <summary>The Consul server of <c>up --consul</c>. Damage in its folder stops only Consul, and shows in <c>kapell status</c>.</summary>
 internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
 {
-    private const string Refill = "without another Consul server it then starts empty, and kapell consul snapshot restore FILE fills it";
+    private const string Refill = "without another Consul server it then has the state of the newest backup, or else starts empty";
 
     /// <summary>The pause between two attempts, and the time after which a running agent counts as started.</summary>
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(5);
@@ -26,6 +27,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
     {
         while (true)
         {
+            RestoreIfSetAside(output);
             using StringWriter said = new();
             Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
@@ -79,5 +81,23 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
         }
 
         return Task.CompletedTask;
+    }
+
+    /// <summary>A person who has moved a damaged folder away wants Consul's data back. Other servers' state still wins.</summary>
+    private void RestoreIfSetAside(TextWriter output)
+    {
+        string damaged = Path.GetFileName(layout.Consul) + ".damaged-*";
+        if (!Platform.IsLinux || Path.Exists(layout.Consul) || Directory.GetDirectories(layout.DataDir, damaged).Length == 0)
+        {
+            return;
+        }
+
+        string[] phrases = [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)];
+        List<BackupContents> backups = BackupContents.Of(ClusterBackup.List(layout.Backups), phrases, clock);
+        if (backups.Find(static backup => backup.HasFilesOf(DataPart.Consul.Row)) is { } newest)
+        {
+            output.WriteLine($"Consul's folder was set aside, so it comes from {newest.File}");
+            new PartRestore(layout, newest.File, newest.Phrase, clock, output.WriteLine).Restore(DataPart.Consul);
+        }
     }
 }

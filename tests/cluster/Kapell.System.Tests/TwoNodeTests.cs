@@ -313,6 +313,7 @@ public sealed class TwoNodeTests
         const string Put = "for key in victim later last; do kapell consul kv put $key v || exit; done";
         await server.RunAsync("kapell down --keep-containers && kapell up --detach --consul");
         await server.UntilAsync(Put);
+        await server.UntilAsync("with Consul's state", "kapell backup save");
         await server.RunAsync("""
             kapell down --keep-containers; log=$(ls /var/lib/kapell/consul/store/member/wal/*.wal | head -1)
             printf w | dd of=$log bs=1 seek=$(grep -abo victim $log | head -1 | cut -d: -f1) conv=notrunc
@@ -320,6 +321,7 @@ public sealed class TwoNodeTests
             """);
         await server.UntilAsync("kapell status | grep -o 'mv [^;]*consul.damaged-[0-9]*' >/tmp/advice");
         await server.RunAsync("! kapell status && sh /tmp/advice");
+        await server.UntilAsync("^v$", "kapell consul kv get last");
         await server.UntilAsync(Put);
         await server.UntilAsync("kapell status");
     }

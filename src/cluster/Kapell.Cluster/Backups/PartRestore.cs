@@ -76,6 +76,10 @@ internal sealed class PartRestore(ClusterLayout layout, string backup, string ph
         }
     }
 
+    /// <summary>Restores one part, whose component is stopped.</summary>
+    [SupportedOSPlatform("linux")]
+    public void Restore(DataPart part) => Unpack(part, vacate: SetAside);
+
     /// <summary>Replaces the parts that a reset takes back, in a stopped cluster whose user has agreed to lose their content.</summary>
     [SupportedOSPlatform("linux")]
     public void Reset()
