@@ -23,6 +23,9 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     /// <summary>The free and all inodes; both 0 on a file system without a limit.</summary>
     public (long Free, long All) Inodes { get; init; }
 
+    /// <summary>True if the store has given up its reserve, and has not got it back.</summary>
+    public bool WasFull { get; init; }
+
     private bool LacksInodes => Inodes.Free < Math.Min((long)(Inodes.All * LowShare), LowInodesMax);
 
     /// <summary>The warning for low disk space, with the remedy.</summary>
@@ -30,7 +33,7 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
         ? new($"the disk under {Folder} has {Inodes.Free} inodes left of {Inodes.All}; without any, this server stops",
             $"delete files there; du --inodes --threshold 1000 {ShellText.Quote(Folder)} shows the folders that have many")
         : new($"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new "
-            + "objects", RoomAdvice);
+            + "objects" + (WasFull ? ". It was full, and takes none until at least 320 MiB are free" : ""), RoomAdvice);
 
     /// <summary>Once other files have taken its reserve, a store with value files refuses the update that begins a deletion.</summary>
     private string RoomAdvice => FreeBytes > 4 * StartBytes ? "make room there: kubectl delete what is not needed, or enlarge the disk"
@@ -69,7 +72,8 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
         }
     }
 
-    public static DiskSpace Of(ClusterLayout layout) => In(layout.DataDir);
+    public static DiskSpace Of(ClusterLayout layout) =>
+        In(layout.DataDir) with { WasFull = new FileInfo(layout.StoreReserve) is { Exists: true, Length: 0 } };
 
     public static DiskSpace In(string folder)
     {

@@ -9,8 +9,8 @@ namespace Kapell.Cluster.Objects;
 
 /// <summary>
 /// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, their
-/// bindings and statuses, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has stopped the
-/// controllers or the scheduler.
+/// bindings, statuses, tokens and claims, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has
+/// stopped the controllers or the scheduler.
 /// </summary>
 internal static class AdmissionCheck
 {
@@ -59,11 +59,12 @@ internal static class AdmissionCheck
             .Select(space => ErrorOfAsync(BindAsync(client, space, stopping))));
         Task<string?[]> statuses = Task.WhenAll(((GroupVersionResource[])[Resources.Pods, Resources.Nodes])
             .Select(resource => ErrorOfAsync(ReportStatusAsync(client, resource, stopping))));
+        Task<string?> token = ErrorOfAsync(RequestTokenAsync(client, stopping));
         long began = time.GetTimestamp();
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, .. await creations];
+        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, await token, .. await creations];
         foreach (Hook hook in hooks)
         {
             if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)
@@ -124,6 +125,10 @@ internal static class AdmissionCheck
         yield return (Resources.Leases, "kube-node-lease", Named());
         yield return (Resources.Nodes, "", Named());
 
+        JsonObject claim = Named();
+        claim["spec"] = JsonNode.Parse("""{"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}}""");
+        yield return (Resources.PersistentVolumeClaims, "default", claim);
+
         // Each webhook gets a pod that its selectors match, as those of a sidecar injector match only some.
         foreach (Hook hook in hooks.DistinctBy(static h => $"{h.Json.Get("namespaceSelector")} {h.Json.Get("objectSelector")}"))
         {
@@ -158,6 +163,13 @@ internal static class AdmissionCheck
         JsonObject binding = new() { ["apiVersion"] = "v1", ["kind"] = "Binding", ["target"] = new JsonObject { ["name"] = "none" } };
         RequestOptions options = RequestOptions.For("binding") with { DryRun = true };
         return client.CreateAsync(Resources.Pods, new ObjectKey(space, "kapell-status"), binding, options, stopping);
+    }
+
+    private static Task<KubeObject> RequestTokenAsync(KubeClient client, CancellationToken stopping)
+    {
+        JsonObject request = new() { ["apiVersion"] = "authentication.k8s.io/v1", ["kind"] = "TokenRequest", ["spec"] = new JsonObject() };
+        RequestOptions options = RequestOptions.For("token") with { DryRun = true };
+        return client.CreateAsync(Resources.ServiceAccounts, new ObjectKey("default", "default"), request, options, stopping);
     }
 
     /// <summary>A status needs an object that exists, so this takes the first one.</summary>

@@ -36,7 +36,11 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     {
         if (pod.Status.Text("phase") is "Succeeded" or "Failed")
         {
-            return null;
+            bool keepsVolume = pod.Status.Text("reason") == "Evicted" && _fullNodes.Contains(pod.Spec.Text("nodeName"))
+                && pod.Spec.Items("volumes").Any(static volume => volume.Has("ephemeral"));
+            return !keepsVolume ? null : new ProblemException(
+                VisibleText.Line($"the evicted pod {pod.Key} keeps its ephemeral volume on the full disk of {pod.Spec.Text("nodeName")}"),
+                $"kubectl delete pod {pod.Name} --namespace {pod.Namespace}");
         }
 
         JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
@@ -89,7 +93,9 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
         if (held.Text("reason") == LocalPathName.MissingReason)
         {
             return new ProblemException($"{workload} waits on {VisibleText.Line(node)}: {VisibleText.Line(held.Text("message"))}",
-                "put the folder back; or kapell volumes restore NAMESPACE/CLAIM takes the newest copy");
+                "put the folder back; or kapell volumes restore NAMESPACE/CLAIM takes the newest copy. If another node has the folder, "
+                    + "as after a restore to before a move: kapell volumes move NAMESPACE/CLAIM NODE. "
+                    + "To start empty: mkdir -m 777 with that path");
         }
 
         if (held.Has("reason"))

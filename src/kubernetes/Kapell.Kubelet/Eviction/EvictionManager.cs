@@ -166,9 +166,10 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         PodWorker[] running = [.. workers().Where(static w => w.Termination is null)];
         IReadOnlyList<PodConsumption> sizes = await MeasureAsync(running, withStorage: true, stopping);
         _scratchDue = now + ((services.Time.GetSteadyNow() - now) * 20);
+        signals = services.Signals(); // A pod may have filled the disk during the measurement, which then is no baseline.
         foreach (ScratchOverruns scratch in asking)
         {
-            if (scratch.Find(sizes, signals[scratch.Signal]) is (Pod pod, Termination verdict))
+            if (signals.TryGetValue(scratch.Signal, out NodeSignal disk) && scratch.Find(sizes, disk) is (Pod pod, Termination verdict))
             {
                 PodWorker worker = running.First(w => w.Pod.Uid == pod.Uid);
                 Evict(worker, verdict, scratch.Signal);

@@ -13,11 +13,11 @@ internal sealed class ScratchOverruns(string signal)
     public const string Bytes = "nodefs.available", Inodes = "nodefs.inodesFree";
     private const long LastBytesMin = 128 << 20, LastInodesMin = 2000;
 
-    /// <summary>The use of each pod at the last measurement before the disk became short; null before the first one.</summary>
+    /// <summary>The use of each pod from which its growth counts; null before the first measurement.</summary>
     private Dictionary<string, long>? _before;
 
-    /// <summary>The most that was free since <see cref="_before"/> was measured.</summary>
-    private decimal _mostFree;
+    /// <summary>The most that was free since <see cref="_before"/> was measured, and since the last measurement.</summary>
+    private decimal _mostFree, _lastFree;
 
     public string Signal => signal;
 
@@ -26,29 +26,26 @@ internal sealed class ScratchOverruns(string signal)
     /// <summary>True if <see cref="Find"/> needs the pods measured: when a fortieth of the disk is gone, or it is nearly full.</summary>
     public bool WantsSizes(NodeSignal disk)
     {
-        _mostFree = Math.Max(_mostFree, disk.Available);
-        bool hasShrunk = !IsShort(disk) && _mostFree - disk.Available > disk.Capacity / 40;
-        return disk.Capacity > 0 && (_before is null || hasShrunk || IsNearlyFull(disk));
+        (_mostFree, _lastFree) = (Math.Max(_mostFree, disk.Available), Math.Max(_lastFree, disk.Available));
+        return disk.Capacity > 0 && (_before is null || _lastFree - disk.Available > disk.Capacity / 40 || IsNearlyFull(disk));
     }
 
     public (Pod Pod, Termination Verdict)? Find(IReadOnlyList<PodConsumption> pods, NodeSignal disk)
     {
-        if (_before is null || !IsShort(disk))
+        // The growths count together, because the replicas of one workload may each stay small.
+        decimal GrowthOf(PodConsumption use) => UseOf(use) - Math.Max(BaselineOf(use), Allowance(use, disk));
+        PodConsumption[] growing = [.. pods.Where(use => !use.Pod.IsCritical && GrowthOf(use) > 0)];
+        decimal grown = growing.Sum(GrowthOf), withRequests = pods.Sum(use => Math.Max(0, UseOf(use) - BaselineOf(use)));
+        bool haveOthersTakenMore = _mostFree - disk.Available > Math.Max(2 * withRequests, LastMin / 4);
+        _lastFree = disk.Available;
+        if (_before is null || !IsShort(disk) || haveOthersTakenMore)
         {
             (_before, _mostFree) = (pods.ToDictionary(static use => use.Pod.Uid, UseOf), disk.Available);
-        }
-
-        PodConsumption[] growing = [.. pods.Where(use => !use.Pod.IsCritical && GrowthOf(use) > 0)];
-        if (!IsNearlyFull(disk) || growing.MaxBy(GrowthOf) is not { } largest)
-        {
             return null;
         }
 
-        // The replicas of one workload may each stay small, and so does all growth after a restart on a short disk.
-        (decimal much, decimal together) = (Math.Max(disk.Available, disk.Capacity / 20), growing.Sum(GrowthOf));
-        decimal enough = disk.Available < LastMin ? Math.Max(disk.Available, LastMin / 2) : much;
-        bool areAllTheCause = together > enough && together >= (_mostFree - disk.Available) / 2;
-        if (GrowthOf(largest) <= much && !areAllTheCause)
+        decimal much = Math.Max(disk.Available, disk.Available < LastMin ? LastMin / 2 : disk.Capacity / 20);
+        if (!IsNearlyFull(disk) || grown <= much || growing.MaxBy(GrowthOf) is not { } largest)
         {
             return null;
         }
@@ -60,11 +57,11 @@ internal sealed class ScratchOverruns(string signal)
 
     private long UseOf(PodConsumption use) => signal == Inodes ? use.Storage.Total.Inodes : use.Storage.Total.Bytes;
 
-    private decimal GrowthOf(PodConsumption use)
-    {
-        decimal requested = signal == Inodes ? 0 : ResourceSettings.Request(use.Pod, "ephemeral-storage");
-        return UseOf(use) - Math.Max(_before?.GetValueOrDefault(use.Pod.Uid) ?? 0, requested);
-    }
+    private long BaselineOf(PodConsumption use) => _before?.GetValueOrDefault(use.Pod.Uid) ?? 0;
+
+    /// <summary>A pod may use what it has requested, except for the last room.</summary>
+    private decimal Allowance(PodConsumption use, NodeSignal disk) =>
+        signal == Inodes || disk.Available < LastMin ? 0 : ResourceSettings.Request(use.Pod, "ephemeral-storage");
 
     private bool IsShort(NodeSignal disk) => disk.Available < disk.Capacity / 5 || IsNearlyFull(disk);
 

@@ -47,6 +47,8 @@ public sealed class UnattendedTests
     [InlineData("Fail", "replicasets", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "pods/binding", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}", "own writes fail")]
     [InlineData("Fail", "pods/status", "matchPolicy: Exact", "own writes fail")]
+    [InlineData("Fail", "serviceaccounts/token", "matchPolicy: Exact", "own writes fail")]
+    [InlineData("Fail", "persistentvolumeclaims", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
     public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
     {

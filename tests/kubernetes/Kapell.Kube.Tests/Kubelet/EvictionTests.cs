@@ -27,7 +27,9 @@ public sealed class EvictionTests
     [InlineData(1500, 2000, "", false)] // The disk is only short.
     [InlineData(400, 2000, "", true)]
     [InlineData(0, 200, "", false)] // Other files have filled it.
+    [InlineData(0, 1000, "", false)]
     [InlineData(400, 2000, """ "requests":{"ephemeral-storage":"2Gi"} """, false)]
+    [InlineData(100, 2000, """ "requests":{"ephemeral-storage":"2Gi"} """, true)]
     public void A_pod_whose_scratch_files_take_the_last_room_is_evicted(long free, long used, string resources, bool isEvicted)
     {
         PodConsumption steady = WithScratch(Named("steady"), new(5000 * MiB, 1));
