@@ -63,7 +63,7 @@ public sealed class VolumeMoveTests
     }
 
     [Fact]
-    public async Task A_claim_that_has_moved_twice_returns_from_a_file_once_its_node_is_removed()
+    public async Task A_claim_follows_its_folder_and_returns_from_a_file_once_its_node_is_removed()
     {
         const string Outdated = @"kubectl get pv -o 'jsonpath={.items[0].metadata.annotations.kapell\.io/old-copy-on}'";
         const string Restore = "kapell restore /tmp/left.backup --only default/pvc/left";
@@ -79,8 +79,13 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/left --timeout=3m");
         await server.RunAsync("cd /var/lib/kapell/volumes/pvc-* && echo kept >file");
         await server.UntilAsync("kapell volumes move default/left node1");
-        await server.UntilAsync("kapell volumes move default/left node2");
-        await server.SaysAsync("^server,node1$", Outdated);
+        await server.SaysAsync("^$", Outdated);
+
+        // After a restore to before a move, another node has the folder.
+        string folder = (await lab.On("node1").RunAsync("cd /var/lib/kapell/volumes/pvc-* && pwd && rm -r $PWD")).Trim();
+        await lab.On("node2").RunAsync($"mkdir -p {folder} && echo kept >{folder}/file");
+        await server.RefusesAsync("move default/left node2 takes the folder that is there", "kapell volumes move default/left server");
+        await server.UntilAsync("kapell volumes move default/left node2 --yes");
         await server.RunAsync("kapell backup save /tmp/left.backup --backup-volumes");
 
         await lab.LabAsync("kill", "node2");
@@ -88,8 +93,8 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kapell remove node2 --abandon-volumes");
         await server.SaysAsync("node2 is removed, so its files come from the backup to server", Restore);
         await server.SaysAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
-        await server.SaysAsync("^node1,node2$", Outdated);
-        await server.SaysAsync("default/left +server", "kapell volumes");
+        await server.RunAsync("kapell volumes move default/left node1");
+        await server.SaysAsync("^node2$", Outdated);
     }
 
     private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)

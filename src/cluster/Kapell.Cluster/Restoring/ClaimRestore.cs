@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Volumes;
 using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
@@ -135,9 +136,14 @@ internal sealed class ClaimRestore(
             return null;
         }
 
-        if (claim.Node != node && !files.IsShared && files.IsSaved(claim.Volume) && await IsRemovedAsync(claim.Node, stopping))
+        if (claim.Node != node && !files.IsShared && await IsRemovedAsync(claim.Node, stopping))
         {
-            await (isDryRun ? Task.CompletedTask : TakeOverAsync(volume, claim, stopping));
+            if (!files.IsSaved(claim.Volume))
+            {
+                throw new UpException($"{claim.Node} is removed, and the backup has none of its files", "choose one from before its loss");
+            }
+
+            await (isDryRun ? Task.CompletedTask : TakeOverAsync(claim, stopping));
             return $"{claim.Node} is removed, so its files come from the backup to {node}";
         }
 
@@ -158,7 +164,9 @@ internal sealed class ClaimRestore(
 
             if (!isSaved)
             {
-                throw new UpException($"its files on {claim.Node} are lost, and the backup has none", "choose a backup with volumes");
+                throw new UpException($"its files on {claim.Node} are lost, and the backup has none",
+                    $"choose a backup with volumes; or, to start empty, in the data folder of {claim.Node}: "
+                        + $"mkdir -m 777 volumes/{claim.Volume}");
             }
 
             if (!isDryRun)
@@ -188,7 +196,7 @@ internal sealed class ClaimRestore(
         && removals.Root.Get("data").Has(name);
 
     /// <summary>Restores a removed node's volume on this server, and only then ties it here.</summary>
-    private async Task TakeOverAsync(KubeObject volume, LocalClaim claim, CancellationToken stopping)
+    private async Task TakeOverAsync(LocalClaim claim, CancellationToken stopping)
     {
         if (files.IsOnDisk(claim.Volume))
         {
@@ -196,13 +204,23 @@ internal sealed class ClaimRestore(
                 $"kapell volumes move {claim.Name} {node} takes them; or move that folder away, and run the same command again");
         }
 
-        // While this server is listed as outdated, its provisioner would set the restored folder aside.
-        string outdated = string.Join(',', VolumeHold.OldCopiesOf(volume).Append(claim.Node).Except([node]));
-        JsonObject marks = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [VolumeHold.OldCopy] = outdated } } };
-        await live.PatchAsync(Resources.PersistentVolumes, volume.Key, PatchKind.Merge, marks, stopping);
-        await files.RestoreAsync(claim.Volume, stopping);
-        JsonObject tie = new() { ["spec"] = new JsonObject { ["nodeAffinity"] = VolumeHold.Affinity(node, hold: null) } };
-        await live.PatchAsync(Resources.PersistentVolumes, volume.Key, PatchKind.Merge, tie, stopping);
+        HeldClaims held = new(live, nodes, new ClaimGroup([claim], []), limit: TimeSpan.Zero, time)
+        {
+            Receiver = node,
+            InPlace = new HashSet<LocalClaim> { claim },
+        };
+        await held.TakeOverAsync(stopping);
+        try
+        {
+            await files.RestoreAsync(claim.Volume, stopping);
+        }
+        catch
+        {
+            await held.GiveUpAsync();
+            throw;
+        }
+
+        await held.ReleaseAsync(node, CancellationToken.None);
     }
 
     private static bool IsDeletedWithClaim(KubeObject volume) => volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
@@ -366,8 +384,15 @@ internal sealed class ClaimRestore(
     /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node gets none.</returns>
     private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
     {
-        if (LocalClaims.Of(saved) is not { } claim || (files.IsOnDisk(claim.Volume) && !files.IsShared)
-            || await LookElsewhereAsync(claim, stopping) is not { } content)
+        if (LocalClaims.Of(saved) is not { } claim || await LookElsewhereAsync(claim, stopping) is not { } content)
+        {
+            return null;
+        }
+
+        // In an undo, the volume's own node has the newest files, and a folder on this server is what an earlier restore has left.
+        WantedDeletion exact = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
+        if (files.IsOnDisk(claim.Volume) && !files.IsShared
+            && !(IsUndo && (content == VolumeContent.Files || await HasKeptAsync(claim, exact, stopping))))
         {
             return null;
         }

@@ -19,6 +19,7 @@ namespace Kapell.Cluster.Volumes;
 internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGroup group, TimeSpan limit, TimeProvider time)
 {
     private static readonly TimeSpan WriteMax = TimeSpan.FromSeconds(30), LookEvery = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan SetsAsideWithin = TimeSpan.FromSeconds(15);
 
     public string Id { get; } = Guid.NewGuid().ToString("n");
 
@@ -90,6 +91,33 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         await DeleteAsync(pods.Where(pod => IsPlaced(pod) && pod.Spec.Text("nodeName") != node), stopping);
     }
 
+    /// <summary>
+    /// Takes a former node out of a volume's <see cref="VolumeHold.OldCopy"/> once it has set its folder aside. Otherwise a restore of this
+    /// moment would make it do so again, although the volume may have moved back by then.
+    /// </summary>
+    /// <exception cref="UpException">The node still has the folder, or does not answer.</exception>
+    public Task ForgetOldCopyAsync(LocalClaim former, CancellationToken stopping) =>
+        new Polling(time, SetsAsideWithin).UntilAsync($"{former.Node} has not set its outdated folder of {former.Name} aside",
+            "it does so when it answers again", async () =>
+        {
+            ObjectKey key = new("", former.Volume);
+            if (await client.FindAsync(Resources.PersistentVolumes, key, stopping) is not { } volume
+                || VolumeHold.Of(volume) is not null || !VolumeHold.HasOldCopyOn(volume, former.Node))
+            {
+                return null;
+            }
+
+            if (await nodes.LookAsync(former, stopping) != VolumeContent.Missing)
+            {
+                return "";
+            }
+
+            JsonObject changed = volume.ToNode();
+            SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Except([former.Node])]);
+            await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);
+            return null;
+        }, stopping);
+
     /// <summary>Lets the pods start again on the claims that this command still holds, as they were.</summary>
     public async Task GiveUpAsync()
     {
@@ -115,6 +143,16 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     }
 
     private static bool IsPlaced(KubeObject pod) => pod.Spec.Text("nodeName").Length > 0 && !ClaimGroup.HasFinished(pod);
+
+    private static void SetOldCopies(JsonObject volume, string[] outdated)
+    {
+        JsonObject annotations = volume.ObjectOrNew("metadata").ObjectOrNew("annotations");
+        annotations.Remove(VolumeHold.OldCopy);
+        if (outdated.Length > 0)
+        {
+            annotations[VolumeHold.OldCopy] = string.Join(',', outdated);
+        }
+    }
 
     private static UpException TakenOver(LocalClaim claim) =>
         new($"another command has moved, held or deleted the claim {claim.Name} meanwhile", "kapell volumes shows where it is");
@@ -175,12 +213,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
 
             JsonObject changed = volume.ToNode();
             changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
-            if (oldCopy is not null)
-            {
-                IEnumerable<string> outdated = VolumeHold.OldCopiesOf(volume).Append(oldCopy).Except([node]);
-                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.OldCopy] = string.Join(',', outdated);
-            }
-
+            SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Append(oldCopy).OfType<string>().Except([node])]);
             await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);
             isTied = true;
             return null;

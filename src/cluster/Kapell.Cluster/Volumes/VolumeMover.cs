@@ -6,6 +6,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
+using Kapell.Core.Pods;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -99,7 +100,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
             {
-                throw new UpException($"the folder of {claim} is missing", $"kapell volumes restore {claim.Name} takes its newest copy");
+                await RequireFolderOnAsync(target, claim, stopping);
+                copies[claim] = SavedCopy.Restored;
             }
             else if (!SharesFolder)
             {
@@ -108,9 +110,10 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
-        List<PlacedCopy> newer = await choice.FindNewerAsync(copies, Server, stopping);
+        List<PlacedCopy> newer = await choice.FindNewerAsync(copies.Where(c => _lost.Contains(c.Key.Node)).ToDictionary(),
+            Server, stopping);
         VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer };
-        if (move.InPlace.Count > 0 && (target ??= Server) != Server)
+        if (move.InPlace.Any(claim => _lost.Contains(claim.Node)) && (target ??= Server) != Server)
         {
             throw new UpException($"only {Server} has files of {group}", $"move it to {Server} first");
         }
@@ -125,14 +128,15 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     /// <returns>Waits until the pods are ready again.</returns>
     public async Task<Func<CancellationToken, Task>> RunAsync(VolumeMove move, string scratch, CancellationToken stopping)
     {
-        foreach (string node in move.Copies.Keys.Select(static claim => claim.Node).Distinct())
+        HashSet<string> lostNodes = [.. move.Copies.Keys.Select(static claim => claim.Node).Where(_lost.Contains)];
+        foreach (string node in lostNodes)
         {
             await _lost.RefuseIfBackAsync(node, stopping);
         }
 
         HeldClaims held = new(client, _nodes, move.Group, limit, time)
         {
-            LostNodes = move.Copies.Keys.Select(static claim => claim.Node).ToHashSet(),
+            LostNodes = lostNodes,
             Receiver = SharesFolder ? null : move.Target,
             InPlace = move.InPlace,
         };
@@ -158,7 +162,41 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
         await held.ReleaseAsync(move.Target, CancellationToken.None);
         output.WriteLine(VisibleText.Line($"{move.Group}: on {move.Target}"));
+        try
+        {
+            foreach (LocalClaim claim in SharesFolder ? [] : moving.Where(claim => !lostNodes.Contains(claim.Node)))
+            {
+                await held.ForgetOldCopyAsync(claim, stopping);
+            }
+        }
+        catch (UpException e)
+        {
+            output.WriteLine(VisibleText.Line($"warning: {e.Why}; {e.NextStep}"));
+        }
+
         return held.AwaitPodsAsync;
+    }
+
+    /// <summary>A cluster that was restored to before a move looks for the volume on its former node.</summary>
+    /// <exception cref="UpException">The target has no files of a claim whose own folder is missing.</exception>
+    private async Task RequireFolderOnAsync(string? target, LocalClaim claim, CancellationToken stopping)
+    {
+        List<string> keepers = [];
+        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", stopping)).Items.Where(static node => node.IsReady()))
+        {
+            if ((await _lost.AskAsync(node.Name, stopping)).Disk is not null
+                && await _nodes.LookAsync(claim with { Node = node.Name }, stopping) == VolumeContent.Files)
+            {
+                keepers.Add(node.Name);
+            }
+        }
+
+        if (target is null || !keepers.Contains(target))
+        {
+            throw new UpException($"the folder of {claim} is missing",
+                string.Concat(keepers.Select(node => $"kapell volumes move {claim.Name} {node} takes the folder that is there; or "))
+                    + $"kapell volumes restore {claim.Name} takes its newest copy");
+        }
     }
 
     private async Task CopyAsync(LocalClaim claim, VolumeMove move, string hold, string scratch, CancellationToken stopping)

@@ -27,7 +27,7 @@ internal static class VolumeHold
     public static bool HasOldCopyOn(KubeObject volume, string node) =>
         OldCopiesOf(volume).Contains(node) && !NodesOf(volume).Contains(node);
 
-    /// <summary>A node stays listed, because one that is down may miss any number of moves.</summary>
+    /// <summary>A node that is down stays listed, because it may miss any number of moves.</summary>
     public static string[] OldCopiesOf(KubeObject volume) =>
         volume.Annotations.GetValueOrDefault(OldCopy, "").Split(',', StringSplitOptions.RemoveEmptyEntries);
 
