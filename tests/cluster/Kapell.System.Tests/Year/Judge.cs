@@ -18,6 +18,12 @@ internal static class Judge
             await cluster.StartAsync();
             Checker checker = new(cluster);
             await checker.AfterEpisodeAsync();
+            if (plan.Shape.HasCopies)
+            {
+                // The claim's first copy is from before the database was created.
+                await cluster.Owner.DemandAsync(
+                    "a copy has the database", () => cluster.Servers[0].RunAsync("kapell backup save", Owner.CommandSeconds));
+            }
 
             List<Step[]> played = [];
             Exception? failure = await Record.ExceptionAsync(async () =>
