@@ -15,6 +15,9 @@ internal abstract class Act(string text, bool isInterrupted, params string[] har
     /// <summary>The commands that follow after the faults.</summary>
     protected virtual string[] LaterCommands => [];
 
+    /// <summary>See <see cref="YearCluster.LastChores"/>.</summary>
+    protected virtual string[] LastCommands => [];
+
     protected virtual Machine Place(YearCluster cluster) => cluster.Servers[0];
 
     public override async Task RunAsync(YearCluster cluster, Func<Task> meanwhile)
@@ -26,12 +29,10 @@ internal abstract class Act(string text, bool isInterrupted, params string[] har
             left.Dequeue();
         }
 
-        foreach (string command in left.Concat(LaterCommands))
-        {
-            cluster.Chores.Add(() => cluster.Owner.DemandAsync(
-                $"`{command.Split('\n')[0]}` succeeds", () => place.RunAsync(command, Owner.CommandSeconds)));
-        }
-
+        Func<Task> Demand(string command) => () =>
+            cluster.Owner.DemandAsync($"`{command.Split('\n')[0]}` succeeds", () => place.RunAsync(command, Owner.CommandSeconds));
+        cluster.Chores.AddRange(left.Concat(LaterCommands).Select(Demand));
+        cluster.LastChores.AddRange(LastCommands.Select(Demand));
         await meanwhile();
     }
 

@@ -7,7 +7,7 @@ internal sealed class KeyRotation(bool isInterrupted) : Act("rotate-keys", isInt
 {
     private const string Rotate = "kapell certificates rotate-authority";
 
-    /// <summary>The commands that complete a rotation.</summary>
+    /// <summary>The commands that complete a rotation. No DaemonSet rolls out while a node is dead.</summary>
     public static string[] Finish { get; } =
     [
         Canary.Configure("rotated"), // A new canary needs its ConfigMap, which the episode may have pruned.
@@ -17,7 +17,7 @@ internal sealed class KeyRotation(bool isInterrupted) : Act("rotate-keys", isInt
         $"{Rotate} | grep 'no longer trusted'",
     ];
 
-    protected override string[] LaterCommands => Finish;
+    protected override string[] LastCommands => Finish;
 
     public static IEnumerable<Step> Choices(Shape _) => BothWays(static isInterrupted => new KeyRotation(isInterrupted));
 

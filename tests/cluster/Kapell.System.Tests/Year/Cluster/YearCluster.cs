@@ -37,6 +37,9 @@ internal sealed class YearCluster : IAsyncDisposable
     /// <summary>The work that the steps leave for the time after all faults of the episode, in order.</summary>
     public List<Func<Task>> Chores { get; } = [];
 
+    /// <summary>The work that needs every machine back, and so follows all <see cref="Chores"/>.</summary>
+    public List<Func<Task>> LastChores { get; } = [];
+
     public Machine this[string name] => Machines.Single(machine => machine.Name == name);
 
     public async Task StartAsync()
@@ -76,13 +79,14 @@ internal sealed class YearCluster : IAsyncDisposable
     {
         Journal.Write("the faults have ended");
         await StartEndedAsync();
-        foreach (Func<Task> chore in Chores)
+        foreach (Func<Task> chore in Chores.Concat(LastChores))
         {
             await ReconnectAsync();
             await chore();
         }
 
         Chores.Clear();
+        LastChores.Clear();
         await ReconnectAsync();
     }
 
