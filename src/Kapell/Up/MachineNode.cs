@@ -269,8 +269,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     }
 
     private Task<int> RunKubeletAsync(
-        IReadOnlyList<string> args, TimeProvider clock, ulong seed, ILoggerFactory logs, TextWriter said, CancellationToken stopping) =>
-        KubeletCommand.RunAsync(args, NodeHost.MachineWith(() => _images?.Imported ?? []), clock, seed, logs, said, stopping);
+        IReadOnlyList<string> args, TimeProvider clock, ulong seed, ILoggerFactory logs, TextWriter said, CancellationToken stopping)
+    {
+        new RuntimeReserve(_layout.Kubelet).Keep(); // The first pod may fill the disk before the next round of the daemons' watch.
+        return KubeletCommand.RunAsync(args, NodeHost.MachineWith(() => _images?.Imported ?? []), clock, seed, logs, said, stopping);
+    }
 
     private void SayStandIn(string image, string why) =>
         output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the registry of {image} does not answer ({why}): pods get the image "
