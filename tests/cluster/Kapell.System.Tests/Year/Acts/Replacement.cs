@@ -7,7 +7,7 @@ internal sealed class Replacement(string machine, bool isServer, bool isInterrup
 {
     public override bool StopsMachine => true;
 
-    protected override string[] LastCommands => isServer ? KeyRotation.Finish : [];
+    protected override string[] LaterCommands => isServer ? KeyRotation.Finish : [];
 
     public static IEnumerable<Step> Choices(Shape shape) => shape.Machines.Except([shape.Servers[0], Shape.DatabaseWorker])
         .Where(name => name != "server2") // Two removals in one episode would leave one server.
@@ -15,7 +15,7 @@ internal sealed class Replacement(string machine, bool isServer, bool isInterrup
 
     public override Task RunAsync(YearCluster cluster, Func<Task> meanwhile) => base.RunAsync(cluster, () =>
     {
-        cluster.LastChores.Add(async () =>
+        cluster.Chores.Add(async () =>
         {
             await cluster.Lab.LabAsync("kill", machine);
             await cluster.ReplaceAsync(cluster[machine]);
