@@ -42,7 +42,7 @@ internal static class RecoverCommand
 
         FormatStamp.Check(layout, BuildFacts.Version);
         IReadOnlyList<string> lostServers = lost.Value;
-        if (lost.Value is [Recovery.LastWrites] && !layout.Record.Read().HasPeers())
+        if (lost.Value is [Recovery.LastWrites] && layout.Record.Read().IsOnlyMember())
         {
             StoreRecovery.GiveUpLastWrites(layout);
             output.WriteLine("The former store keeps the changed parts of its log in wal-as-found. "

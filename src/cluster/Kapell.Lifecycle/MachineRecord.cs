@@ -45,6 +45,9 @@ internal sealed record MachineRecord
 
     /// <summary>True if this server has, or once had, other servers.</summary>
     public bool HasPeers() => Servers.Count > 1 || Former.Count > 1 || Seed is not null;
+
+    /// <summary>True if no other server has this store, whatever servers the cluster once had.</summary>
+    public bool IsOnlyMember() => Servers.Count <= 1 && (Seed is null || HasRun);
 }
 
 /// <param name="Url">The client URL of the server's etcd member.</param>

@@ -63,7 +63,8 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
             Servers = [],
 
             // The record may lack a server that has just joined. Unless it is asked later, its own recovery would go unnoticed.
-            Former = [.. own.Servers.Concat(record.Servers).Concat(record.Former).DistinctBy(static s => s.Url)],
+            Former = [.. record.Servers.Concat(own.Servers.Where(s => s.Name != facts.Name)).Concat(record.Former)
+                .DistinctBy(static s => s.Url)],
             MarksAfter = 0,
             Pending = new PendingWork(PendingKind.Swap,
                 Aside: StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.epoch-{record.Epoch.Number}")),

@@ -27,7 +27,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             return facts.Member switch
             {
                 MemberState.Damaged when _isDamaged => new StopMember(),
-                MemberState.Damaged when !facts.Record.HasPeers() => RestoreDamaged(facts),
+                MemberState.Damaged when facts.Record.IsOnlyMember() => RestoreDamaged(facts),
                 MemberState.Stopped when _isDamaged => ReplaceDamaged(facts),
                 MemberState.Stopped => BeforeStart(facts),
                 MemberState.Running => WhileRunning(facts),

@@ -35,6 +35,7 @@ public sealed class StoreSwapTests
         Facts facts = OnMount with
         {
             Member = MemberState.Damaged,
+            Record = new MachineRecord { Former = [new("https://m1:2379", "m1"), new("https://lost:2379", "lost")] },
             CanRestoreDamaged = hasBackup,
             StorePlace = isMounted ? StorePlace.MountPoint : StorePlace.Folder,
         };
@@ -51,7 +52,7 @@ public sealed class StoreSwapTests
         MemberAnswer own = new(servers[0].Url, "m1", Store: 1, Id: 1)
         {
             Notes = new Dictionary<string, StoreNote>(),
-            Members = [new(1, "m1", IsLearner: false, "", servers[0].Url), new(2, "m2", IsLearner: false, "", servers[1].Url)],
+            Members = [new(1, "m1", false, "", "https://127.0.0.1:40000"), new(2, "m2", false, "", servers[1].Url)],
         };
         Facts facts = OnMount with
         {
