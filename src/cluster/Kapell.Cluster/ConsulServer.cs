@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cluster;
 
 /// <summary>The Consul server of <c>up --consul</c>. Damage in its folder stops only Consul, and shows in <c>kapell status</c>.</summary>
-internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
+internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Action<string> say)
 {
     private const string Refill = "without another Consul server it then has the state of the newest backup, or else starts empty";
 
@@ -27,7 +27,13 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
     {
         while (true)
         {
-            RestoreIfSetAside(output);
+            if (RestoreIfSetAside() is { } unrestored)
+            {
+                _fault = unrestored;
+                await time.DelayAsync(Pause, stopping);
+                continue;
+            }
+
             using StringWriter said = new();
             Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
@@ -84,20 +90,35 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
     }
 
     /// <summary>A person who has moved a damaged folder away wants Consul's data back. Other servers' state still wins.</summary>
-    private void RestoreIfSetAside(TextWriter output)
+    /// <returns>Why the agent must not start. An empty Consul would also let anybody bootstrap its ACLs.</returns>
+    private UpException? RestoreIfSetAside()
     {
         string damaged = Path.GetFileName(layout.Consul) + ".damaged-*";
         if (!Platform.IsLinux || Path.Exists(layout.Consul) || Directory.GetDirectories(layout.DataDir, damaged).Length == 0)
         {
-            return;
+            return null;
         }
 
+        List<string> said = [];
         string[] phrases = [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)];
-        List<BackupContents> backups = BackupContents.Of(ClusterBackup.List(layout.Backups), phrases, clock);
-        if (backups.Find(static backup => backup.HasFilesOf(DataPart.Consul.Row)) is { } newest)
+        foreach (BackupContents backup in BackupContents.Of(ClusterBackup.List(layout.Backups), phrases, clock)
+            .Where(static backup => backup.HasFilesOf(DataPart.Consul.Row)).OrderByDescending(static backup => backup.Revision))
         {
-            output.WriteLine($"Consul's folder was set aside, so it comes from {newest.File}");
-            new PartRestore(layout, newest.File, newest.Phrase, clock, output.WriteLine).Restore(DataPart.Consul);
+            PartRestore parts = new(layout, backup.File, backup.Phrase, clock, line => said.Add($"{backup.File}: {line}"));
+            if (parts.IsIntact(DataPart.Consul))
+            {
+                parts.Restore(DataPart.Consul);
+                break; // If this disk fails, an older state must not stand in.
+            }
         }
+
+        if (said.Count > 0 && !Path.Exists(layout.Consul))
+        {
+            return new UpException($"Consul does not run, and Kubernetes goes on without it. {said[^1]}",
+                $"mend that, such as by making room. To start Consul empty, move {Path.Combine(layout.DataDir, damaged)} elsewhere");
+        }
+
+        said.ForEach(say);
+        return null;
     }
 }

@@ -32,7 +32,7 @@ internal sealed class ServerRole : MachineRole
         Nodes = _nodes = nodes;
         Postponed = new PostponedSetup(time, ApiServerWait.Interval(options));
         Damage = new DamageCheck(this);
-        _consul = new ConsulServer(Layout, Time);
+        _consul = new ConsulServer(Layout, Time, line => Parts.Say(line));
         _member = new ServerMember(this, () => Certificates.Ensure());
         _manifests = options.ApplyFolder.Length == 0 ? null
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);

@@ -76,6 +76,10 @@ internal sealed class PartRestore(ClusterLayout layout, string backup, string ph
         }
     }
 
+    /// <summary>Reads one part, and changes nothing.</summary>
+    public bool IsIntact(DataPart part) =>
+        Read(part, layout.DataDir, static entries => TreeArchive.Write(Stream.Null, entries, CancellationToken.None));
+
     /// <summary>Restores one part, whose component is stopped.</summary>
     [SupportedOSPlatform("linux")]
     public void Restore(DataPart part) => Unpack(part, vacate: SetAside);
