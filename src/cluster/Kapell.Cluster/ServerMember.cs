@@ -80,9 +80,15 @@ internal sealed class ServerMember
 
         (Step last, Facts facts) = await _runner.AdvanceAsync(_life, null, stopping);
         SaveServers(facts.Record);
-        if (last is Wait)
+        if (last is Wait wait)
         {
-            await SeekPeersAsync(stopping);
+            // Without this fault, kapell status would only say that the member does not answer.
+            if (await SeekPeersAsync(stopping) > 2 * PeersLostAfter && wait.Limit is null && facts.Member == MemberState.Stopped
+                && facts.Record.Pending is null)
+            {
+                throw new UpException(wait.Why, wait.Next);
+            }
+
             return true;
         }
 

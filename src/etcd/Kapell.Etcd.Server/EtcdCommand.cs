@@ -135,6 +135,11 @@ public static class EtcdCommand
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException or FlagException)
         {
+            if (listening is not null && ExitCodeOf(e) == DataIsDamaged)
+            {
+                ServerLog.Notice(logs.CreateLogger("etcd"), e.Message); // A server that goes on refers to this log.
+            }
+
             await console.Error.WriteLineAsync($"etcd: {e.Message}");
             return ExitCodeOf(e);
         }
@@ -249,6 +254,7 @@ public static class EtcdCommand
         await using ReplicaHost host = new(loaded, disk, settings, options.SnapshotCount, time, prng.Split(), logger)
         {
             Reserve = reserve,
+            BecameOnlyVoter = files.Wake, // No majority could replace this member if its next start found damage.
             StopsIfCorrupt = options.Membership.StopsIfCorrupt,
         };
         PeerContext context = new(loaded.Replica.ClusterId, loaded.Replica.Raft.Id.Value, options.InitialAdvertisePeerUrls, peers, host,

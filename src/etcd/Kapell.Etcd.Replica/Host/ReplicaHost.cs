@@ -133,6 +133,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     /// <summary>The disk space reserved for a full disk; null if the member keeps none.</summary>
     public DiskReserve? Reserve { get; init; }
 
+    /// <summary>Is called when a removal has left this member as the only voter of several members.</summary>
+    internal Action? BecameOnlyVoter { get; init; }
+
     /// <summary>True if the member stops when it differs from the majority, so that no CORRUPT alarm need stop the cluster.</summary>
     internal bool StopsIfCorrupt { get; init; }
 
@@ -407,6 +410,11 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         {
             ReplicaLog.MembersChanged(_logger,
                 string.Join(", ", members.All.Select(static m => $"{m.ID:x}{(m.IsLearner ? " (learner)" : "")} {m.Name}")));
+        }
+
+        if (members.Removed.Count > 0 && members.All.Count > 1 && members.All.All(m => m.IsLearner == (m.ID != _replica.Raft.Id.Value)))
+        {
+            BecameOnlyVoter?.Invoke();
         }
 
         if (members.Removed.Contains(_replica.Raft.Id.Value))

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Hosting;
 
 /// <summary>
-/// Verifies the checkpoint and the log once a day, and after any other damage. A running member has their content in memory, so a new
-/// checkpoint repairs them; its next start would fail.
+/// Verifies the checkpoint and the log once a day, after any other damage, and when the member becomes the only voter. A running
+/// member has their content in memory, so a new checkpoint repairs them; its next start would fail.
 /// </summary>
 internal sealed class FileScrubber(IDisk disk, ReplicaSettings settings, TimeProvider time, ILogger logger)
 {
