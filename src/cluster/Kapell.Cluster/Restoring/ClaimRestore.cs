@@ -293,7 +293,8 @@ internal sealed class ClaimRestore(
         }
 
         string? silent = all.FirstOrDefault(n => n.Name != claim.Node && (!n.IsReady() || _silentNodes.Contains(n.Name)))?.Name;
-        if (keeper is null && IsUndo && silent is not null && !await IsInPlaceAsync(claim, stopping))
+        if (keeper is null && IsUndo && silent is not null
+            && !await IsAtHomeAsync(claim, wanted with { IsExact = files.IsSaved(claim.Volume) }, stopping))
         {
             throw new UpException($"{claim.Node} has not kept its files; if it had moved, they may be on {silent}, which does not answer",
                 $"start {silent}; if it is lost, kapell remove {silent}. Without --at, a backup's file gives its own copy");
@@ -310,8 +311,16 @@ internal sealed class ClaimRestore(
         return KubeObject.From(moved);
     }
 
-    private async Task<bool> IsInPlaceAsync(LocalClaim claim, CancellationToken stopping) =>
-        claim.Node == node ? files.IsOnDisk(claim.Volume) : await LookElsewhereAsync(claim, stopping) == VolumeContent.Files;
+    /// <summary>True if the claim's own node has its files, in place or among its deleted volumes.</summary>
+    private async Task<bool> IsAtHomeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
+    {
+        if (claim.Node == node)
+        {
+            return files.IsOnDisk(claim.Volume) || files.IsKept(claim.Volume, wanted);
+        }
+
+        return await LookElsewhereAsync(claim, stopping) == VolumeContent.Files || await HasKeptAsync(claim, wanted, stopping);
+    }
 
     /// <returns>False also for a node that has no local volumes, such as a simulated one, or that does not answer.</returns>
     private async Task<bool> HasKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
