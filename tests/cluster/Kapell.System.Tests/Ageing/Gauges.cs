@@ -20,8 +20,7 @@ internal static class Gauges
         echo $(wc -l </proc/mounts) mounts
         echo $(ip -o link | wc -l) links
         echo $(ip route show table all | wc -l) routes
-        # The proxy keeps chains for each number of endpoints that a Service has had, so the largest Service bounds them.
-        echo $(nft list ruleset | sed -E '/chain ([a-z]+_pick|to_[a-z]+)_[0-9]/,/^$/d' | tr , '\n' | wc -l) rules
+        echo $(nft list ruleset | tr , '\n' | wc -l) rules
         echo $(find /sys/fs/cgroup -type d | wc -l) cgroups
         for folder in /var/lib/kapell/*/ /run/lab/disk/var/ /run/lab/disk/etc/ /run/*/; do
           find $folder -xdev -printf '%k\n' |

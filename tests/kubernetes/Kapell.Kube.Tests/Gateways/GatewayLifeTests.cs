@@ -46,9 +46,7 @@ public sealed class GatewayLifeTests : IAsyncLifetime
         Assert.Equal(route.ResourceVersion,
             (await _lab.Client.GetAsync(GatewayLab.ResourceOf("HTTPRoute"), Route, Cancel)).ResourceVersion);
         Assert.Equal(gateway.Status.Get("conditions").ToString(), (await ProgrammedAsync()).Status.Get("conditions").ToString());
-
-        // A cache that lags repeats a write, which then conflicts. Two servers that fought over a status would write hundreds of times.
-        Assert.InRange(_lab.Requests.Count(static r => r.StartsWith("PUT", StringComparison.Ordinal)), 5, 60);
+        Assert.InRange(_lab.Requests.Count(static r => r.StartsWith("PUT", StringComparison.Ordinal)), 5, 30);
 
         await _lab.Client.DeleteAsync(
             GatewayLab.ResourceOf("CustomResourceDefinition"), new("", "gateways." + GatewayInput.Group), DeleteOptions.None, Cancel);
