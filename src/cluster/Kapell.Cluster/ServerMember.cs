@@ -82,7 +82,7 @@ internal sealed class ServerMember
         SaveServers(facts.Record);
         if (last is Wait wait)
         {
-            // Without this fault, kapell status would only say that the member does not answer.
+            // A damaged member that waits for a quorum fails this duty, so that kapell status shows the reason.
             if (await SeekPeersAsync(stopping) > 2 * PeersLostAfter && wait.Limit is null && facts.Member == MemberState.Stopped
                 && facts.Record.Pending is null)
             {

@@ -55,10 +55,13 @@ internal sealed class LostNodes(KubeClient client, ClusterLayout layout, TimePro
                 throw new UpException($"{claim.Node} does not answer, and its pods may still write", "kapell down and kapell up start it");
             }
 
-            return isLost && node is not null && claim.Node != leaving
-                ? throw new UpException($"{claim.Node} has the newest files of {claim.Name}, and does not answer",
-                    $"start {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes")
-                : null;
+            if (isLost && node is not null && claim.Node != leaving)
+            {
+                throw new UpException($"{claim.Node} has the newest files of {claim.Name}, and does not answer",
+                    $"start {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes");
+            }
+
+            return null;
         }, stopping);
         return _isLost[claim.Node] = isLost;
     }

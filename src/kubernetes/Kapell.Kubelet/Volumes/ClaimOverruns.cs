@@ -136,7 +136,7 @@ internal sealed class ClaimOverruns(
             new ClaimOverrun(MessageOf(g.Key, g.Value.Last), [.. writers[g.Key]], GraceSeconds(g.Value, disk, folders.Length)))];
     }
 
-    /// <summary>Of the volumes whose excess over their claim is more than the disk's free space, the one that fills the disk.</summary>
+    /// <summary>Finds the volume that fills the disk, among those that exceed their claim by more than the free space.</summary>
     private static Claim? FurthestBeyondItsClaim(Dictionary<Claim, Growth> growths, Room disk)
     {
         KeyValuePair<Claim, Growth>[] suspects = [.. growths.Where(g => g.Value.Last.Bytes - g.Key.Bytes > disk.AvailableBytes)];

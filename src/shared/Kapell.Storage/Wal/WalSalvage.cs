@@ -42,7 +42,16 @@ internal sealed class WalSalvage(IDisk disk, string directory, string aside)
     private ulong? FirstTagFrom(ulong number)
     {
         ulong? first = null;
-        return FindDamage(number, record => first ??= record.Tag > 0 ? record.Tag : null) is null ? first : null;
+        void NoteTag(WalRecord record)
+        {
+            if (record.Tag > 0)
+            {
+                first ??= record.Tag;
+            }
+        }
+
+        bool isIntact = FindDamage(number, NoteTag) is null;
+        return isIntact ? first : null;
     }
 
     private void CutLast(ulong number, CorruptLogException damage)

@@ -12,7 +12,7 @@ public sealed class LoneServerTests() : FirstLightTest(shared: null)
         await Kubectl.SaysAsync("created", "create configmap kept");
         await Machine.RunAsync($"kapell down --now && rm -rf {Data}/backups");
 
-        // This note in a segment's head says that another segment follows.
+        // NEXTMADE in a WAL segment's header says that a later segment exists, which then seems lost.
         await Machine.RunAsync($"printf NEXTMADE | dd of=$(ls {Data}/etcd/member/wal/*.wal | tail -1) bs=1 seek=32 conv=notrunc");
         await Machine.RefusesAsync("kapell recover --lost=writes", Up);
         await Machine.RefusesAsync("does not start", "kapell recover");

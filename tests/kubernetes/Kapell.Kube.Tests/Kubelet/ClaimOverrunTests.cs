@@ -202,7 +202,7 @@ public sealed class ClaimOverrunTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    /// <summary>By default there is no last room, so that a few MiB can show the rule for volumes beyond their claims.</summary>
+    /// <summary>The default turns <see cref="LastRoomWatch"/> off, so that a few free MiB test only the rule for exceeded claims.</summary>
     private ClaimOverruns Start(long lastRoom = int.MinValue)
     {
         KubeletOptions options = new() { NodeName = "n", RootDir = _folder.Path, PodLogsDir = "", RuntimeEndpoint = "" };
