@@ -4,10 +4,7 @@ using System.Text;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>
-/// Generates the nft script for one transaction. The chains for an endpoint count are created when a service first needs them, and are
-/// kept.
-/// </summary>
+/// <summary>Generates the nft script for one transaction. After a transaction that failed, the next must be a full sync.</summary>
 internal sealed class NftScript(ProxyOptions options)
 {
     /// <summary>The address families that get rules. Elements of other families are skipped.</summary>
@@ -17,15 +14,13 @@ internal sealed class NftScript(ProxyOptions options)
     public const string Probe = "type nat hook prerouting priority -100; fib daddr type local accept;";
 
     private const string NoTable = "add table {0} {1}\ndelete table {0} {1}\n";
-    private readonly Dictionary<(IpFamily Family, Lookup Lookup), int> _slots = [];
-    private readonly HashSet<(IpFamily, Lookup, int)> _picks = [];
+    private readonly Dictionary<(IpFamily, Lookup), PickChains> _picks = [];
     private readonly uint _mark = 1u << options.MarkBit;
     private readonly string _markRule = $"meta mark set meta mark or 0x{1u << options.MarkBit:x}";
 
     /// <summary>Returns the script for a full sync, which replaces the tables that an earlier proxy of this cluster left.</summary>
     public string Everything(RuleTable table)
     {
-        _slots.Clear();
         _picks.Clear();
         StringBuilder text = new();
         foreach (IpFamily family in Families)
@@ -57,11 +52,8 @@ internal sealed class NftScript(ProxyOptions options)
     {
         StringBuilder text = new();
         Element[] added = [.. changes.Added.Where(e => Families.Contains(e.Key.Family))];
-        foreach (Element element in added)
-        {
-            EnsureChains(text, element);
-        }
-
+        ElementKey[] deleted = [.. changes.Deleted.Where(k => Families.Contains(k.Family))];
+        WritePickChains(text, deleted, added);
         foreach (OwnChain chain in changes.PutChains.Where(Has))
         {
             string table = $"{chain.Family.Table} {options.Table}";
@@ -84,7 +76,7 @@ internal sealed class NftScript(ProxyOptions options)
             }
         }
 
-        WriteElements(text, "delete", changes.Deleted.Where(k => Families.Contains(k.Family)).Select(k => new Element(k, "")));
+        WriteElements(text, "delete", deleted.Select(k => new Element(k, "")));
         WriteElements(text, "add", added);
         foreach (OwnChain chain in changes.RemovedChains.Where(Has))
         {
@@ -120,39 +112,20 @@ internal sealed class NftScript(ProxyOptions options)
         }
     }
 
-    // Creates the pick chain that a lookup element jumps to, and one slot map and chain per endpoint, unless they exist.
-    private void EnsureChains(StringBuilder text, Element element)
+    private void WritePickChains(StringBuilder text, ElementKey[] deleted, Element[] added)
     {
-        foreach (Lookup lookup in Lookup.All)
+        foreach (IpFamily family in Families)
         {
-            if (element.Key.Map != lookup.Name || !element.Value.StartsWith($"goto {lookup.Name}_pick_", StringComparison.Ordinal))
+            foreach (Lookup lookup in Lookup.All)
             {
-                continue;
-            }
+                if (!_picks.TryGetValue((family, lookup), out PickChains? chains))
+                {
+                    chains = new PickChains(lookup, family, $"{family.Table} {options.Table}", _markRule);
+                    _picks.Add((family, lookup), chains);
+                }
 
-            int count = int.Parse(element.Value.Split('_')[^(element.Value.EndsWith("_masq", StringComparison.Ordinal) ? 2 : 1)],
-                System.Globalization.CultureInfo.InvariantCulture);
-            IpFamily family = element.Key.Family;
-            string table = $"{family.Table} {options.Table}";
-            int slots = _slots.GetValueOrDefault((family, lookup));
-            for (; slots < count; slots++)
-            {
-                string slot = lookup.Slot(slots);
-                text.Append($"add map {table} {slot} {{ type {lookup.KeyType(family)} : {family.AddressType} . inet_service; }}\n");
-                text.Append($"add chain {table} to_{slot}\nadd rule {table} to_{slot} dnat {family.Table} to {lookup.KeyOf(family)} map "
-                    + $"@{slot}\n");
-            }
-
-            _slots[(family, lookup)] = slots;
-            if (_picks.Add((family, lookup, count)))
-            {
-                string pick = lookup.Pick(count, masquerade: false);
-                string all = string.Join(", ", Enumerable.Range(0, count).Select(i => $"{i} : goto to_{lookup.Slot(i)}"));
-                text.Append($"add chain {table} {pick}\nadd rule {table} {pick} ");
-                text.Append(count == 1 ? $"goto to_{lookup.Slot(0)}\n" : $"numgen random mod {count} vmap {{ {all} }}\n");
-                string masquerading = lookup.Pick(count, masquerade: true);
-                text.Append($"add chain {table} {masquerading}\nadd rule {table} {masquerading} {_markRule}\nadd rule {table} "
-                    + $"{masquerading} goto {pick}\n");
+                bool IsOfLookup(ElementKey key) => key.Family == family && key.Map == lookup.Name;
+                chains.Write(text, deleted.Where(IsOfLookup).Select(static key => key.Key), added.Where(e => IsOfLookup(e.Key)));
             }
         }
     }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
@@ -162,6 +163,49 @@ public sealed class ServiceRulesTests
 
         Assert.Equal("", Nft(text + script.Changes(end)));
         Assert.Empty(table.Elements);
+    }
+
+    [Fact]
+    public void The_rules_for_an_endpoint_count_go_with_the_last_service_that_had_it()
+    {
+        Assert.SkipUnless(File.Exists("/usr/sbin/nft") && MayUnshare(), "needs root and nftables");
+        using TestFolder folder = new();
+        RuleTable table = new();
+        NftScript script = new(Options);
+        KubeObject[] services = [Named("a", "10.96.0.12", 30081, "type: NodePort"), Named("b", "10.96.0.13", 30082, "type: NodePort")];
+        List<string> transactions = [script.Everything(table)];
+        void Scale(KubeObject service, int count)
+        {
+            RuleChanges changes = new();
+            KubeObject slice = Slice([.. Enumerable.Range(2, count).Select(static i => Endpoint($"10.244.0.{i}"))]);
+            table.Replace(service.Key, ServiceRules.Of(service, [slice], Node), changes);
+            transactions.Add(script.Changes(changes));
+        }
+
+        Random random = new(1);
+        for (int step = 0; step < 60; step++)
+        {
+            Scale(services[random.Next(2)], random.Next(8));
+        }
+
+        foreach (int count in (int[])[1, 2, 1, 2, 1])
+        {
+            Array.ForEach(services, service => Scale(service, count));
+        }
+
+        foreach ((int number, string transaction) in transactions.Index())
+        {
+            folder.Write($"{number:000}.nft", transaction);
+        }
+
+        const string Apply = "set -e; for file in *.nft; do nft -f $file; done; nft list ruleset";
+        using Process nft = Process.Start(
+            new ProcessStartInfo("unshare", ["-n", "sh", "-c", Apply]) { WorkingDirectory = folder.Path, RedirectStandardOutput = true })!;
+        string rules = nft.StandardOutput.ReadToEnd();
+        nft.WaitForExit();
+        Assert.Equal(0, nft.ExitCode);
+        Assert.Contains("chain ports_pick_1_masq", rules, StringComparison.Ordinal);
+        Assert.DoesNotMatch("_pick_[3-7]|(ips|ports)_[2-7]", rules);
     }
 
     [Fact]
