@@ -9,6 +9,8 @@ namespace Kapell.Network.Ingress;
 /// <summary>Writes the status of each object from its own queue, so that slow or refused writes do not delay the routing table.</summary>
 internal sealed class GatewayStatusWriter : IReconciler<(string Kind, ObjectKey Key)>
 {
+    /// <summary>Another server may have written from a newer plan. An answer at once would make both undo each other's writes.</summary>
+    private static readonly TimeSpan CatchUp = TimeSpan.FromSeconds(1);
     private readonly KubeClient _client;
     private readonly GatewayWatch _watch;
     private readonly WorkQueue<(string Kind, ObjectKey Key)> _queue;
@@ -17,7 +19,7 @@ internal sealed class GatewayStatusWriter : IReconciler<(string Kind, ObjectKey 
     public GatewayStatusWriter(KubeClient client, GatewayWatch watch, TimeProvider time)
     {
         (_client, _watch, _queue) = (client, watch, new(time));
-        watch.Touched += o => _queue.Add((o.Kind, o.Key));
+        watch.Touched += o => _queue.AddAfter((o.Kind, o.Key), CatchUp);
     }
 
     public string Name => "gateway-status";
