@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Hosting;
+using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
@@ -10,13 +11,15 @@ namespace Kapell.Cluster;
 /// <summary>The Consul server of <c>up --consul</c>. Damage in its folder stops only Consul, and shows in <c>kapell status</c>.</summary>
 internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Action<string> say)
 {
-    private const string Refill = "without another Consul server it then has the state of the newest backup, or else starts empty";
-
     /// <summary>The pause between two attempts, and the time after which a running agent counts as started.</summary>
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan JoinsWithin = TimeSpan.FromMinutes(1);
+
+    /// <summary>The pause after a failed restore, which has read whole backups.</summary>
+    private static readonly TimeSpan RestorePause = TimeSpan.FromSeconds(30);
     private readonly long _began = clock.GetUtcNow().ToUnixTimeSeconds();
     private volatile UpException? _fault;
+    private volatile string? _refill;
     private long _storeSeenAt = clock.GetTimestamp();
 
     private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
@@ -30,7 +33,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             if (RestoreIfSetAside() is { } unrestored)
             {
                 _fault = unrestored;
-                await time.DelayAsync(Pause, stopping);
+                await time.DelayAsync(RestorePause, stopping);
                 continue;
             }
 
@@ -38,7 +41,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
             {
-                _fault = null;
+                (_fault, _refill) = (null, null);
             }
 
             int code = await agent;
@@ -47,11 +50,11 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             {
                 case ConsulCommand.StoreIsDamaged:
                     _fault = new UpException($"Consul does not run, and Kubernetes goes on without it. {reason}",
-                        $"{SetAside}; {Refill}");
+                        $"{SetAside}; {Refill()}");
                     break;
                 case ConsulCommand.FileIsUnusable:
                     _fault = new UpException("Consul does not run, and Kubernetes goes on without it",
-                        $"{reason}. For an empty folder: {SetAside}; {Refill}");
+                        $"{reason}. For an empty folder: {SetAside}; {Refill()}");
                     break;
                 default:
                     if (code != 0)
@@ -83,10 +86,27 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         else if (clock.GetElapsedTime(_storeSeenAt) > JoinsWithin)
         {
             throw new UpException("Consul has no store, and waits to join other Consul servers",
-                $"start them. If there are none: kapell down --keep-containers, {SetAside}, and kapell up; {Refill}");
+                $"start them. If there are none: kapell down --keep-containers, {SetAside}, and kapell up; {Refill()}");
         }
 
         return Task.CompletedTask;
+    }
+
+    /// <summary>This server's backups that have Consul's state, the newest first.</summary>
+    private IEnumerable<BackupContents> Backups() =>
+        BackupContents.Of(ClusterBackup.List(layout.Backups), [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], clock)
+            .Where(static backup => backup.HasFilesOf(DataPart.Consul.Row)).OrderByDescending(static backup => backup.Revision);
+
+    /// <summary>Says what takes the place of a folder that is set aside. No backup has a newer state until Consul runs again.</summary>
+    private string Refill()
+    {
+        if (_refill is null)
+        {
+            string state = Backups().FirstOrDefault() is { } newest ? $"has the state of {KubeTime.Format(newest.Time)}" : "starts empty";
+            _refill = $"without another Consul server it then {state}. If all are damaged, begin on the one with the newest state";
+        }
+
+        return _refill;
     }
 
     /// <summary>A person who has moved a damaged folder away wants Consul's data back. Other servers' state still wins.</summary>
@@ -100,9 +120,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         }
 
         List<string> said = [];
-        string[] phrases = [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)];
-        foreach (BackupContents backup in BackupContents.Of(ClusterBackup.List(layout.Backups), phrases, clock)
-            .Where(static backup => backup.HasFilesOf(DataPart.Consul.Row)).OrderByDescending(static backup => backup.Revision))
+        foreach (BackupContents backup in Backups())
         {
             PartRestore parts = new(layout, backup.File, backup.Phrase, clock, line => said.Add($"{backup.File}: {line}"));
             if (parts.IsIntact(DataPart.Consul))

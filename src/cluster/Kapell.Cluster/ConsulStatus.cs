@@ -1,4 +1,6 @@
 using System.Net;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Settings;
@@ -10,6 +12,10 @@ namespace Kapell.Cluster;
 /// <param name="Fault">Why no leader is known; null if one is.</param>
 internal sealed record ConsulStatus(string? Address, string? Fault)
 {
+    /// <summary>The commands by which this server goes on alone; null unless it has peers and no leader.</summary>
+    [JsonIgnore]
+    public string? Recovery { get; init; }
+
     public static async Task<ConsulStatus> AskAsync(ClusterLayout layout, TimeSpan limit)
     {
         string? address = null;
@@ -17,7 +23,8 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
         {
             AgentFlags flags = new(["-server", "-data-dir=" + layout.Consul,
                 "-config-file=" + layout.ConfFile("consul.hcl"), "-config-dir=" + layout.ConfFile("consul.d")]);
-            if (flags.Load().HttpListeners.OfType<IPEndPoint>().FirstOrDefault() is not { } listener)
+            AgentSettings settings = flags.Load();
+            if (settings.HttpListeners.OfType<IPEndPoint>().FirstOrDefault() is not { } listener)
             {
                 return new(null, "it has no plain HTTP port");
             }
@@ -26,11 +33,26 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
             address = $"http://{(isAny ? new IPEndPoint(IPAddress.Loopback, listener.Port) : listener)}";
             using HttpClient http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false }) { Timeout = limit };
             string leader = await http.GetStringAsync(new Uri(address + "/v1/status/leader")); // needs no ACL token
-            return new(address, leader.Trim() == "\"\"" ? "it has no leader" : null);
+            if (leader.Trim() != "\"\"")
+            {
+                return new(address, null);
+            }
+
+            string peers = await http.GetStringAsync(new Uri(address + "/v1/status/peers"));
+            bool hasPeers = JsonNode.Parse(peers) is JsonArray { Count: > 1 };
+            return new(address, "it has no leader") { Recovery = hasPeers ? RecoveryOf(layout, settings) : null };
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
             return new(address, VisibleText.Line(e.GetBaseException().Message));
         }
+    }
+
+    private static string RecoveryOf(ClusterLayout layout, AgentSettings settings)
+    {
+        JsonArray peers = new(JsonValue.Create(new IPEndPoint(settings.Advertise, settings.AdvertisedStorePort).ToString()));
+        string file = ShellText.Quote(Path.Combine(layout.Consul, "raft", "peers.json")), folder = ShellText.Quote(layout.DataDir);
+        return $"echo {ShellText.Quote(peers.ToJsonString())} >{file} && kapell down --keep-containers --data-dir {folder} && "
+            + $"kapell up --detach --data-dir {folder}";
     }
 }

@@ -87,6 +87,11 @@ public sealed class DecisionTests
         Assert.Empty(Greeter.Founders(a, [b, b, a], []));
         Assert.Empty(Greeter.Founders(a, [b, c, Of("d", "store")], []));
         Assert.Empty(Greeter.Founders(a, [b, c], [Of("silent").Self]));
+
+        Hello older = a with { Expect = 1, SavedIndex = 5 }, newer = b with { Expect = 1, SavedIndex = 9 };
+        Assert.Empty(Greeter.Founders(older, [newer], []));
+        Assert.Equal([newer.Self], Greeter.Founders(newer, [older], []));
+        Assert.Empty(Greeter.Founders(a, [c, Of("d"), newer], []));
     }
 
     [Theory]

@@ -24,6 +24,9 @@ internal sealed class Greeter(
     /// <summary>The end of this server's log while it waits for a recovery; else null.</summary>
     public LogEnd? Recovering { get; set; }
 
+    /// <inheritdoc cref="Hello.SavedIndex"/>
+    public ulong SavedIndex { get; init; }
+
     /// <summary>The pause between two rounds of greetings. It is short, because no gossip brings news in between.</summary>
     public TimeSpan Pause => settings.RetryInterval < Timeout ? settings.RetryInterval : Timeout;
 
@@ -32,11 +35,12 @@ internal sealed class Greeter(
             identity.Current.Servers)
         {
             Recovering = Recovering,
+            SavedIndex = SavedIndex,
         };
 
     /// <summary>
-    /// Decides whether a server founds the store: the one with the lowest member name does, once enough servers expect the same number and
-    /// none has a store.
+    /// Decides whether a server founds the store: the one with the newest backup or else the lowest member name does, once enough
+    /// servers expect the same number and none has a store.
     /// </summary>
     /// <param name="answers">What the other servers have just answered.</param>
     /// <param name="known">All servers that this one has heard of. One that has not answered may have a store, or be founding one.</param>
@@ -45,10 +49,10 @@ internal sealed class Greeter(
     {
         Hello[] all = [own, .. answers.Where(a => a.Self.StorePort > 0 && a.Self.StoreMember != own.Self.StoreMember)
             .DistinctBy(static a => a.Self.StoreMember)];
-        Member[] founders = [.. all.Where(a => a.Expect == own.Expect).Select(static a => a.Self).OrderBy(static m => m.StoreMember,
-            StringComparer.Ordinal)];
+        Member[] founders = [.. all.Where(a => a.Expect == own.Expect).OrderByDescending(static a => a.SavedIndex)
+            .ThenBy(static a => a.Self.StoreMember, StringComparer.Ordinal).Select(static a => a.Self)];
         bool mayFound = own.Expect > 0 && founders.Length >= own.Expect && founders[0] == own.Self
-            && all.All(static a => a.StoreId.Length == 0)
+            && all.All(a => a.StoreId.Length == 0 && a.SavedIndex <= own.SavedIndex)
             && known.All(m => all.Any(a => a.Self == m));
         return mayFound ? founders[..own.Expect] : [];
     }

@@ -14,6 +14,9 @@ internal sealed record Hello(Member Self, string Datacenter, int Expect, string 
 {
     /// <summary>The end of the log of a server that waits for a recovery; else null.</summary>
     public LogEnd? Recovering { get; init; }
+
+    /// <summary>The index of the backup's state that the server would found a data centre with; 0 for none.</summary>
+    public ulong SavedIndex { get; init; }
 }
 
 /// <summary>All that a server needs to start its member of the store.</summary>

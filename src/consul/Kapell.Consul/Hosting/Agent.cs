@@ -42,7 +42,8 @@ internal sealed class Agent : IAsyncDisposable
     public Agent(AgentSettings settings, Func<AgentSettings> load, Surroundings world)
     {
         (_settings, _load, _world, TimeProvider time) = (settings, load, world, world.Time);
-        if (new SavedState(world.Folder) is { Exists: true } saved)
+        SavedState saved = new(world.Folder);
+        if (saved.Exists)
         {
             saved.RefuseWeakerAcls(settings.Security);
 
@@ -60,7 +61,7 @@ internal sealed class Agent : IAsyncDisposable
         AgentTokens tokens = new(world.Folder, settings.Security);
         _tls = new AgentTls(settings, new Keyring(world.Folder, settings.Security, time), time);
         _link = new AgentLink(settings, _tls, () => tokens.Agent, time);
-        _greeter = new Greeter(settings, identity, _link, time, world.Log, world.Instances);
+        _greeter = new Greeter(settings, identity, _link, time, world.Log, world.Instances) { SavedIndex = saved.ReadIndex() };
         _server = settings.IsServer ? new Server(settings, identity, _greeter, _link, waiters, world) : null;
         ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint),
             _server is null ? null : _server.HandleAsync, _link, time);

@@ -39,6 +39,19 @@ internal sealed class SavedState(string folder)
         }
     }
 
+    /// <returns>0 if there is no such file.</returns>
+    public ulong ReadIndex()
+    {
+        if (!Exists)
+        {
+            return 0;
+        }
+
+        using BinaryReader reader = new(File.OpenRead(_path));
+        reader.ReadString(); // the ACL policy
+        return Snapshot.ReadIndex(reader);
+    }
+
     /// <summary>Returns the first state of an empty store.</summary>
     public State Restore(AgentSettings settings, DateTimeOffset now)
     {

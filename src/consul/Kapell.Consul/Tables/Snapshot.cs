@@ -62,16 +62,23 @@ internal static class Snapshot
         }
     }
 
-    /// <summary>Reads state.bin, which fills the rest of a stream.</summary>
-    /// <exception cref="InvalidDataException">The rows are damaged, or are not ours.</exception>
-    public static State ReadRows(BinaryReader reader)
+    /// <summary>Reads the head of state.bin.</summary>
+    /// <exception cref="InvalidDataException">The format is not ours.</exception>
+    public static ulong ReadIndex(BinaryReader reader)
     {
         if (Encoding.ASCII.GetString(reader.ReadBytes(Format.Length)) != Format)
         {
             throw new InvalidDataException("Consul or a newer Kapell wrote it; copy a running Consul's data with consul migrate");
         }
 
-        ulong index = reader.ReadUInt64();
+        return reader.ReadUInt64();
+    }
+
+    /// <summary>Reads state.bin, which fills the rest of a stream.</summary>
+    /// <exception cref="InvalidDataException">The rows are damaged, or are not ours.</exception>
+    public static State ReadRows(BinaryReader reader)
+    {
+        ulong index = ReadIndex(reader);
         long end = reader.BaseStream.Length;
         List<Row> all = [];
         while (reader.BaseStream.Position < end)
