@@ -29,7 +29,7 @@ internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options
         using InstanceLock stopped = InstanceLock.Take(layout);
         FileDisk disk = new();
         ulong covered = CheckpointFile.Tags(disk, Path.Combine(layout.Etcd, "member", "snap")).DefaultIfEmpty().Max();
-        new WalSalvage(disk, log, aside: Path.Combine(layout.Etcd, "wal-as-found")).Run(covered);
+        new WalSalvage(disk, log, aside: layout.LogAsFound).Run(covered);
     }
 
     /// <returns>Null if the server runs but its member does not answer.</returns>

@@ -25,6 +25,9 @@ internal sealed record Facts
     /// <summary>True if a stopped member's folder exists without its files, as the mount point of an absent disk does.</summary>
     public bool IsStoreEmpty { get; init; }
 
+    /// <summary>True if a recovery has cut a stopped store's log, and has not yet replaced that store.</summary>
+    public bool IsLogCut { get; init; }
+
     public StorePlace StorePlace { get; init; }
 
     /// <summary>True if the member is damaged, and the data folder has a backup.</summary>

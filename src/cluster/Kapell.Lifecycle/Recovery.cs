@@ -117,10 +117,17 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
                 $"run kapell recover on {other.Name}; then kapell up here, and this server joins it")
             : null;
 
-    private static string Missing(Facts facts) => facts.Content?.LastWrite is not { } at
-        ? "Writes that only the lost servers had are missing"
-        : string.Create(CultureInfo.InvariantCulture, $"This server's store ends at {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, ")
-            + $"{(facts.Now - at).TotalSeconds:0} s ago: whatever the lost servers accepted after that is missing";
+    private static string Missing(Facts facts)
+    {
+        if (facts.Content?.LastWrite is not { } at)
+        {
+            return facts.IsLogCut ? "The writes from the damage on are missing" : "Writes that only the lost servers had are missing";
+        }
+
+        return string.Create(CultureInfo.InvariantCulture, $"This server's store ends at {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, ")
+            + $"{(facts.Now - at).TotalSeconds:0} s ago: whatever {(facts.IsLogCut ? "it" : "the lost servers")} accepted after that is "
+            + "missing";
+    }
 
     private Refuse? Unconfirmed(Facts facts, string[] servers)
     {

@@ -169,6 +169,13 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
                 "is its disk mounted? If the store is lost: unmount that folder or move it away, and start again to see the way back");
         }
 
+        if (facts.IsLogCut && record.IsOnlyMember())
+        {
+            // The store would give out the revisions of the lost writes again, and the nodes' watches would miss those changes.
+            return new Refuse("a recovery has cut the store's log, and has not finished",
+                $"kapell recover --lost={Recovery.LastWrites} --data-dir {ShellText.Quote(facts.DataDir)}");
+        }
+
         if (!facts.HasStore && isAlone)
         {
             // An empty cluster would stop all containers, and its backups would replace those of the lost one.

@@ -82,6 +82,9 @@ internal sealed class ClusterLayout(string dataDir)
 
     public string Etcd => Path.Combine(DataDir, Facts.StoreFolder);
 
+    /// <summary>The segments of the store's log as they were before a recovery cut it.</summary>
+    public string LogAsFound => Path.Combine(Etcd, "wal-as-found");
+
     /// <summary>False if <see cref="Etcd"/> has neither a log nor a checkpoint. During a take-over they lie in member.* folders.</summary>
     public bool HasStoreFiles => Directory.Exists(Etcd) && Directory.GetDirectories(Etcd, "member*")
         .SelectMany(static member => new[] { Path.Combine(member, "wal"), Path.Combine(member, "snap") })

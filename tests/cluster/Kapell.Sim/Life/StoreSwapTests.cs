@@ -46,6 +46,16 @@ public sealed class StoreSwapTests
     }
 
     [Fact]
+    public void A_store_whose_log_was_cut_starts_only_after_its_recovery()
+    {
+        Facts facts = OnMount with { Member = MemberState.Stopped, IsLogCut = true, Record = new MachineRecord { HasRun = true } };
+
+        Refuse refusal = Assert.IsType<Refuse>(new ServerLife(machineMark: null, TimeSpan.FromMinutes(1)).Next(facts));
+
+        Assert.Equal("kapell recover --lost=writes --data-dir /data", refusal.Next);
+    }
+
+    [Fact]
     public void A_recovery_remembers_a_server_that_has_joined_since_the_record_was_saved()
     {
         KnownServer[] servers = [new("https://m1:2379", "m1"), new("https://m2:2379", "m2")];
