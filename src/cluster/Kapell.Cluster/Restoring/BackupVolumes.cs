@@ -67,6 +67,28 @@ internal sealed class BackupVolumes(
         DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
     }
 
+    /// <summary>Gives a volume without files an empty folder.</summary>
+    /// <param name="nodes">Null for a volume of this server.</param>
+    public async Task MakeEmptyAsync(LocalClaim claim, NodeVolumes? nodes, CancellationToken stopping)
+    {
+        if (!Platform.IsLinux)
+        {
+            throw new PlatformNotSupportedException("local volumes need Linux");
+        }
+
+        Dispose(); // The last volume may have left files.
+        string empty = Directory.CreateDirectory(Path.Combine(_staging, claim.Volume)).FullName;
+        File.SetUnixFileMode(empty, VolumeFolder.Everybody);
+        if (nodes is not null)
+        {
+            await nodes.FillAsync(claim, _staging, stopping);
+            return;
+        }
+
+        VolumeFolder.Vacate(PathOf(claim.Volume));
+        DurableFile.Rename(empty, PathOf(claim.Volume));
+    }
+
     public void Dispose() => FolderTree.Delete(_staging);
 
     /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>

@@ -164,9 +164,7 @@ internal sealed class ClaimRestore(
 
             if (!isSaved)
             {
-                throw new UpException($"its files on {claim.Node} are lost, and the backup has none",
-                    $"choose a backup with volumes; or, to start empty, in the data folder of {claim.Node}: "
-                        + $"mkdir -m 777 volumes/{claim.Volume}");
+                return await StartEmptyAsync(claim, stopping);
             }
 
             if (!isDryRun)
@@ -187,6 +185,31 @@ internal sealed class ClaimRestore(
                 $"run the same command again. If that node is lost, first kapell remove {claim.Node} --abandon-volumes: "
                     + "the backup's files then come to this server");
         }
+    }
+
+    /// <summary>Gives a claim whose folder is missing an empty one.</summary>
+    /// <exception cref="UpException">The user has not allowed that.</exception>
+    private async Task<string> StartEmptyAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        string why = $"its files on {claim.Node} are lost, and the backup has none";
+        if (!AllowsEmpty)
+        {
+            throw new UpException(why, $"choose a backup with volumes; --{EmptyFlag} does without");
+        }
+
+        try
+        {
+            if (!isDryRun)
+            {
+                await files.MakeEmptyAsync(claim, claim.Node == node ? null : nodes, stopping);
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            throw new UpException($"{why}; its empty folder cannot be made: {Polling.Reason(e)}", "run the same command again");
+        }
+
+        return $"EMPTY: {why}";
     }
 
     /// <summary>A Node that was only deleted comes back with its kubelet, and with newer files.</summary>
@@ -279,25 +302,22 @@ internal sealed class ClaimRestore(
             return saved;
         }
 
-        string? keeper = null;
         WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
         bool wantsKept = !files.IsShared && (IsUndo || !files.IsSaved(claim.Volume));
         IEnumerable<KubeObject> all = wantsKept ? (await live.ListAsync(Resources.Nodes, "", stopping)).Items : [];
-        foreach (string other in all.Where(static n => n.IsReady()).Select(static n => n.Name).OrderBy(name => name != claim.Node))
-        {
-            if (other == node ? files.IsKept(claim.Volume, wanted) : await HasKeptAsync(claim with { Node = other }, wanted, stopping))
-            {
-                keeper = other;
-                break;
-            }
-        }
-
+        string? keeper = await FindKeeperAsync(all, claim, wanted, stopping);
         string? silent = all.FirstOrDefault(n => n.Name != claim.Node && (!n.IsReady() || _silentNodes.Contains(n.Name)))?.Name;
         if (keeper is null && IsUndo && silent is not null
             && !await IsAtHomeAsync(claim, wanted with { IsExact = files.IsSaved(claim.Volume) }, stopping))
         {
             throw new UpException($"{claim.Node} has not kept its files; if it had moved, they may be on {silent}, which does not answer",
                 $"start {silent}; if it is lost, kapell remove {silent}. Without --at, a backup's file gives its own copy");
+        }
+
+        // An empty volume has moved together with its pod's other claims, and must come back beside them.
+        if (keeper is null && wantsKept && !await IsAtHomeAsync(claim, WantedDeletion.Last, stopping))
+        {
+            keeper = await FindKeeperAsync(all, claim, WantedDeletion.Last, stopping);
         }
 
         string home = keeper ?? claim.Node;
@@ -309,6 +329,21 @@ internal sealed class ClaimRestore(
         JsonObject moved = saved.ToNode();
         moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
         return KubeObject.From(moved);
+    }
+
+    /// <summary>Returns a ready node that has kept a volume at its deletion, and prefers the claim's own.</summary>
+    private async Task<string?> FindKeeperAsync(
+        IEnumerable<KubeObject> all, LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
+    {
+        foreach (string other in all.Where(static n => n.IsReady()).Select(static n => n.Name).OrderBy(name => name != claim.Node))
+        {
+            if (other == node ? files.IsKept(claim.Volume, wanted) : await HasKeptAsync(claim with { Node = other }, wanted, stopping))
+            {
+                return other;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>True if the claim's own node has its files, in place or among its deleted volumes.</summary>
@@ -421,6 +456,7 @@ internal sealed class ClaimRestore(
             return null;
         }
 
+        bool isKept = await HasKeptAsync(claim, WantedDeletion.Last, stopping);
         try
         {
             if (!isDryRun)
@@ -428,13 +464,18 @@ internal sealed class ClaimRestore(
                 await files.SendAsync(claim, nodes, stopping);
             }
 
-            return $"with its files from the backup, on {claim.Node}";
+            return FromBackup(claim.Node, isKept);
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return null; // The report then names this server as the volume's place.
         }
     }
+
+    /// <param name="isKept">True if the node has kept the volume at another deletion, as after an earlier undo.</param>
+    private string FromBackup(string place, bool isKept) => $"with its files from the backup, on {place}" + (isKept && IsUndo
+        ? ", which has also kept its folder at another deletion. For that, delete the claim, and choose an --at just before that deletion"
+        : "");
 
     /// <summary>Puts a local-path volume's files on this machine, and points the volume at them.</summary>
     /// <returns>Null if neither this machine nor the backup has any.</returns>
@@ -457,7 +498,7 @@ internal sealed class ClaimRestore(
                 await files.RestoreAsync(name, stopping);
             }
 
-            note = $"with its files from the backup, on {node}";
+            note = FromBackup(node, files.IsKept(name, WantedDeletion.Last));
         }
         else
         {

@@ -22,7 +22,6 @@ namespace Kapell.Kubelet.LocalPath;
 internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 {
     public const string Provisioner = LocalPathName.Provisioner;
-    private const UnixFileMode Everybody = (UnixFileMode)0x1FF; // 0777 as in k3s, because pods may run as any user
     private readonly KubeClient _client;
     private readonly EventRecorder _events;
     private readonly string _node;
@@ -108,7 +107,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         string volume = "pvc-" + claim.Uid;
         string path = Path.Combine(_folder, volume);
         Directory.CreateDirectory(path);
-        File.SetUnixFileMode(path, Everybody);
+        File.SetUnixFileMode(path, VolumeFolder.Everybody);
         try
         {
             await _client.CreateAsync(Resources.PersistentVolumes, "", Volume(claim, storageClass, volume, path), cancellation);

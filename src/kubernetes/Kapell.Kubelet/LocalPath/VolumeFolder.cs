@@ -5,6 +5,9 @@ namespace Kapell.Kubelet.LocalPath;
 /// <summary>The folder of a local-path volume, as a restore sees it.</summary>
 internal static class VolumeFolder
 {
+    /// <summary>The mode of a new volume: 0777 as in k3s, because pods may run as any user.</summary>
+    public const UnixFileMode Everybody = (UnixFileMode)0x1FF;
+
     private const string LostAndFound = "lost+found";
 
     /// <summary>False also for a new file system, which has only an empty <c>lost+found</c>.</summary>

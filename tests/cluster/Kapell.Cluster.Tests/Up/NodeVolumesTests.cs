@@ -99,6 +99,21 @@ public sealed class NodeVolumesTests
         ClaimRestore repeated = new(objects, third.Client, shared, nodes, "other", TimeProvider.System, isDryRun: false);
         Assert.Equal("with the files that are still on one", await repeated.PrepareAsync(deleted, None));
 
+        // A second undo to the same moment takes the backup's files, and names the folder of the first undo's claim.
+        Assert.True(new DeletedVolumes(layout.Volumes).TryKeep(claim.Volume, $"{Guid.NewGuid()}", DateTimeOffset.MaxValue));
+        await using TestCluster fourth = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
+        ClaimRestore again = new(objects, fourth.Client, files, nodes, "other", TimeProvider.System, isDryRun: false) { IsUndo = true };
+        Assert.Contains("has also kept its folder", await again.PrepareAsync(deleted, None), StringComparison.Ordinal);
+
+        // A claim whose folder is lost, and that no backup has, starts empty only on request.
+        FolderTree.Delete(layout.Volumes);
+        using BackupVolumes none = new(other.Volumes, "", "", static _ => false, new(TimeProvider.System, null), warnings);
+        ClaimRestore Mending(bool allowsEmpty) =>
+            new(objects, client, none, nodes, "other", TimeProvider.System, isDryRun: false) { AllowsEmpty = allowsEmpty };
+        await Assert.ThrowsAsync<UpException>(() => Mending(allowsEmpty: false).MendAsync(KubeObject.From(deleted), None));
+        Assert.StartsWith("EMPTY", await Mending(allowsEmpty: true).MendAsync(KubeObject.From(deleted), None), StringComparison.Ordinal);
+        Assert.Equal(VolumeContent.Empty, await nodes.LookAsync(claim, None));
+
         deleted.ObjectOrNew("spec")["volumeName"] = "pvc-lost";
         UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(deleted, None));
         Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);
