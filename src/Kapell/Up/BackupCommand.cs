@@ -19,7 +19,9 @@ internal static class BackupCommand
     private const int LockDaysMax = 36_500;
 
     private static readonly (string Verb, string Flags)[] Forms =
-        [("save", "backup-volumes"), ("list", "output"), ("verify", ""), ("copy-to", "lock-days lock-mode"), ("phrase", "")];
+    [
+        ("save", "backup-volumes"), ("list", "output"), ("verify", DownloadFolder.Flag), ("copy-to", "lock-days lock-mode"), ("phrase", ""),
+    ];
 
     public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
 
@@ -43,6 +45,8 @@ internal static class BackupCommand
         FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
         FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],
             "With --lock-days: in the mode compliance, not even the account's owner can delete a locked copy.");
+        FlagValue<string> downloads = flags.String(DownloadFolder.Flag, "",
+            "With verify of a backup in a bucket: a folder with room for all its copies of volumes; empty: the data folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell backup save /mnt/usb/cluster.backup --backup-volumes");
         flags.Parse(args);
@@ -56,6 +60,12 @@ internal static class BackupCommand
             && !(flags.Arguments is ["copy-to", not "none"] && lockDays.Value is > 0 and <= LockDaysMax))
         {
             throw new FlagException($"Object Lock needs copy-to URL, and --lock-days from 1 to {LockDaysMax}");
+        }
+
+        string? downloadDir = downloads.Value.Length > 0 ? downloads.Value : null;
+        if (downloadDir is not null && !(flags.Arguments is ["verify", string copy] && BackupSource.UrlOf(copy) is not null))
+        {
+            throw new FlagException($"--{DownloadFolder.Flag} is for verify with a backup in a bucket");
         }
 
         format.RefuseUnless(flags.Arguments is ["list"], "kapell backup list");
@@ -77,7 +87,7 @@ internal static class BackupCommand
                 await ListAsync(layout, copies, format, output, stopping);
                 return 0;
             case ["verify"] or ["verify", _]:
-                await new BackupVerification(layout, time, output).RunAsync(flags.Arguments.ElementAtOrDefault(1));
+                await new BackupVerification(layout, time, output).RunAsync(flags.Arguments.ElementAtOrDefault(1), downloadDir);
                 return 0;
             case ["copy-to", "none"]:
                 copies.End();

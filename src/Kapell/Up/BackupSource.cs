@@ -99,7 +99,7 @@ internal static class BackupSource
             download.Dispose();
             throw new UpException($"the volumes of {copy} cannot be downloaded: {e.Message}",
                 $"check that the credentials may list the bucket. If {elsewhere ?? DurableFile.ParentOf(file)} lacks room for them, "
-                    + $"kapell restore --{DownloadFolder.Flag} names a folder on another disk");
+                    + $"--{DownloadFolder.Flag} names a folder on another disk");
         }
     }
 

@@ -21,8 +21,9 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
     private const int PageKeys = 200, KeysNamed = 5;
 
     /// <param name="source">A backup's path or URL; null for this server's newest. Of a copy in a bucket, the log is not read.</param>
+    /// <param name="downloadDir">See <see cref="BackupSource.FetchRepositoryAsync"/>.</param>
     /// <exception cref="UpException">The backup cannot be restored, or differs from the store.</exception>
-    public Task RunAsync(string? source)
+    public Task RunAsync(string? source, string? downloadDir = null)
     {
         string phrase = BackupSource.PhraseOn(layout);
         source ??= ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).FirstOrDefault()?.FullName
@@ -31,7 +32,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         {
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
                 Timeline.End, null);
-            await BackupSource.FetchRepositoryAsync(source, file, phrase, elsewhere: null, stopping);
+            using DownloadFolder? download = await BackupSource.FetchRepositoryAsync(source, file, phrase, downloadDir, stopping);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
             VolumeRestore volumes = new(scratch, new VolumeProgress(time, Console.Error.WriteLine), stopping) { IsTrial = true };
