@@ -39,7 +39,9 @@ internal static class Components
 
     public static ComponentMain Hosting { get; } = Kapell.Hosting.HostingCommand.RunAsync;
 
-    public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunInClusterAsync;
+    public static ComponentMain Consul(bool awaitsPeers, Action<string>? rivalSeen) => (args, time, seed, logs, output, stopping) =>
+        Kapell.Consul.Hosting.ConsulCommand.RunInClusterAsync(
+            args, new() { AwaitsPeers = awaitsPeers, RivalSeen = rivalSeen }, time, seed, logs, output, stopping);
 
     /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
     public static ComponentMain? Find(string name) => name switch

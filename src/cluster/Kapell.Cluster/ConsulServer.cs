@@ -1,8 +1,11 @@
+using System.Net;
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Hosting;
+using Kapell.Consul.Settings;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 
@@ -20,7 +23,12 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
     private readonly long _began = clock.GetUtcNow().ToUnixTimeSeconds();
     private volatile UpException? _fault;
     private volatile string? _refill;
-    private long _storeSeenAt = clock.GetTimestamp();
+    private volatile Rival? _rival;
+    private long _wellAt = clock.GetTimestamp();
+
+    private string Damaged => Path.GetFileName(layout.Consul) + ".damaged-*";
+
+    private bool IsSetAside => Directory.GetDirectories(layout.DataDir, Damaged).Length > 0;
 
     private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
 
@@ -38,7 +46,8 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             }
 
             using StringWriter said = new();
-            Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
+            ComponentMain main = Components.Consul(awaitsPeers: IsSetAside, name => _rival = new Rival(name, clock.GetTimestamp()));
+            Task<int> agent = main(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
             {
                 (_fault, _refill) = (null, null);
@@ -70,26 +79,58 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         }
     }
 
-    /// <exception cref="UpException">The agent does not stay up, or it has no store.</exception>
-    public Task CheckAsync()
+    /// <exception cref="UpException">The agent does not stay up, has no store or no leader, or the data centre is split.</exception>
+    public async Task CheckAsync()
     {
         if (_fault is { } fault)
         {
             throw fault;
         }
 
-        // An agent whose store is gone waits for other servers, and never founds a second data centre.
-        if (Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul)) || !Directory.Exists(layout.Consul))
+        if (_rival is { } rival && clock.GetElapsedTime(rival.SeenAt) < JoinsWithin)
         {
-            _storeSeenAt = clock.GetTimestamp();
+            throw new UpException(VisibleText.Line($"Consul is split: this server and {rival.Name} have each founded a data centre"),
+                "choose the side to keep; consul kv export saves the other's keys. On all servers of the other side: kapell down "
+                    + $"--keep-containers, and mv {ShellText.Quote(layout.Consul)} to consul.damaged-split. Then kapell up on each");
         }
-        else if (clock.GetElapsedTime(_storeSeenAt) > JoinsWithin)
+
+        // An agent whose store is gone waits for other servers, and never founds a second data centre.
+        bool hasStore = Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul));
+        if (!Directory.Exists(layout.Consul) || (hasStore && !(await ConsulStatus.AskAsync(layout, Pause)).LacksMajority))
         {
-            throw new UpException("Consul has no store, and waits to join other Consul servers",
+            _wellAt = clock.GetTimestamp();
+        }
+
+        if (clock.GetElapsedTime(_wellAt) <= JoinsWithin)
+        {
+            return;
+        }
+
+        if (hasStore)
+        {
+            throw new UpException("Consul has no leader, because most of its servers do not take part",
+                $"start them. If they are lost or damaged for good: {GoOnAlone()}");
+        }
+
+        const string Waits = "Consul has no store, and waits to join other Consul servers";
+        if (!new SavedState(layout.Consul).Exists && (Backups().Any() || !IsSetAside))
+        {
+            throw new UpException(Waits,
                 $"start them. If there are none: kapell down --keep-containers, {SetAside}, and kapell up; {Refill()}");
         }
 
-        return Task.CompletedTask;
+        throw new UpException($"{Waits}; {Refill()}",
+            $"start them. If none with a store is left, on the server with the newest state: {GoOnAlone()}");
+    }
+
+    /// <summary>The commands by which a person gives up all other Consul servers.</summary>
+    private string GoOnAlone()
+    {
+        AgentSettings settings = ConsulStatus.SettingsOf(layout);
+        JsonArray peers = new(JsonValue.Create(new IPEndPoint(settings.Advertise, settings.AdvertisedStorePort).ToString()));
+        string file = ShellText.Quote(Path.Combine(layout.Consul, "raft", "peers.json")), folder = ShellText.Quote(layout.DataDir);
+        return $"echo {ShellText.Quote(peers.ToJsonString())} >{file} && kapell down --force --keep-containers --data-dir {folder} && "
+            + $"kapell up --detach --data-dir {folder}";
     }
 
     /// <summary>This server's backups that have Consul's state, the newest first.</summary>
@@ -103,7 +144,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         if (_refill is null)
         {
             string state = Backups().FirstOrDefault() is { } newest ? $"has the state of {KubeTime.Format(newest.Time)}" : "starts empty";
-            _refill = $"without another Consul server it then {state}. If all are damaged, begin on the one with the newest state";
+            _refill = $"without another Consul server it then {state}";
         }
 
         return _refill;
@@ -113,8 +154,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
     /// <returns>Why the agent must not start. An empty Consul would also let anybody bootstrap its ACLs.</returns>
     private UpException? RestoreIfSetAside()
     {
-        string damaged = Path.GetFileName(layout.Consul) + ".damaged-*";
-        if (!Platform.IsLinux || Path.Exists(layout.Consul) || Directory.GetDirectories(layout.DataDir, damaged).Length == 0)
+        if (!Platform.IsLinux || Path.Exists(layout.Consul) || !IsSetAside)
         {
             return null;
         }
@@ -133,10 +173,13 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         if (said.Count > 0 && !Path.Exists(layout.Consul))
         {
             return new UpException($"Consul does not run, and Kubernetes goes on without it. {said[^1]}",
-                $"mend that, such as by making room. To start Consul empty, move {Path.Combine(layout.DataDir, damaged)} elsewhere");
+                $"mend that, such as by making room. To start Consul empty, move {Path.Combine(layout.DataDir, Damaged)} elsewhere");
         }
 
         said.ForEach(say);
         return null;
     }
+
+    /// <summary>A server that has founded another data centre.</summary>
+    private sealed record Rival(string Name, long SeenAt);
 }

@@ -12,19 +12,16 @@ namespace Kapell.Cluster;
 /// <param name="Fault">Why no leader is known; null if one is.</param>
 internal sealed record ConsulStatus(string? Address, string? Fault)
 {
-    /// <summary>The commands by which this server goes on alone; null unless it has peers and no leader.</summary>
+    /// <summary>True if the server has peers, and no leader.</summary>
     [JsonIgnore]
-    public string? Recovery { get; init; }
+    public bool LacksMajority { get; init; }
 
     public static async Task<ConsulStatus> AskAsync(ClusterLayout layout, TimeSpan limit)
     {
         string? address = null;
         try
         {
-            AgentFlags flags = new(["-server", "-data-dir=" + layout.Consul,
-                "-config-file=" + layout.ConfFile("consul.hcl"), "-config-dir=" + layout.ConfFile("consul.d")]);
-            AgentSettings settings = flags.Load();
-            if (settings.HttpListeners.OfType<IPEndPoint>().FirstOrDefault() is not { } listener)
+            if (SettingsOf(layout).HttpListeners.OfType<IPEndPoint>().FirstOrDefault() is not { } listener)
             {
                 return new(null, "it has no plain HTTP port");
             }
@@ -39,8 +36,7 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
             }
 
             string peers = await http.GetStringAsync(new Uri(address + "/v1/status/peers"));
-            bool hasPeers = JsonNode.Parse(peers) is JsonArray { Count: > 1 };
-            return new(address, "it has no leader") { Recovery = hasPeers ? RecoveryOf(layout, settings) : null };
+            return new(address, "it has no leader") { LacksMajority = JsonNode.Parse(peers) is JsonArray { Count: > 1 } };
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
@@ -48,11 +44,6 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
         }
     }
 
-    private static string RecoveryOf(ClusterLayout layout, AgentSettings settings)
-    {
-        JsonArray peers = new(JsonValue.Create(new IPEndPoint(settings.Advertise, settings.AdvertisedStorePort).ToString()));
-        string file = ShellText.Quote(Path.Combine(layout.Consul, "raft", "peers.json")), folder = ShellText.Quote(layout.DataDir);
-        return $"echo {ShellText.Quote(peers.ToJsonString())} >{file} && kapell down --keep-containers --data-dir {folder} && "
-            + $"kapell up --detach --data-dir {folder}";
-    }
+    public static AgentSettings SettingsOf(ClusterLayout layout) => new AgentFlags(["-server", "-data-dir=" + layout.Consul,
+        "-config-file=" + layout.ConfFile("consul.hcl"), "-config-dir=" + layout.ConfFile("consul.d")]).Load();
 }

@@ -92,6 +92,8 @@ public sealed class DecisionTests
         Assert.Empty(Greeter.Founders(older, [newer], []));
         Assert.Equal([newer.Self], Greeter.Founders(newer, [older], []));
         Assert.Empty(Greeter.Founders(a, [c, Of("d"), newer], []));
+        Assert.Empty(Greeter.Founders(newer with { Expect = 3 }, [a], []));
+        Assert.Equal([newer.Self], Greeter.Founders(newer with { Expect = 3 }, [a, c], []));
     }
 
     [Theory]

@@ -205,8 +205,6 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             {
                 (null, var why) => "not checked: " + why,
                 (var address, null) => address + " well",
-                (var address, var fault) { Recovery: { } recovery } => $"{address} ill: {fault}\n  next: start the other Consul servers. "
-                    + $"If most are lost or damaged for good, on one that is intact: {recovery}",
                 var (address, fault) => $"{address} ill: {fault}\n  next: kapell logs consul",
             });
         }

@@ -27,6 +27,15 @@ internal sealed class Greeter(
     /// <inheritdoc cref="Hello.SavedIndex"/>
     public ulong SavedIndex { get; init; }
 
+    /// <inheritdoc cref="Hello.IsOpening"/>
+    public bool IsOpening { get; set; } = true;
+
+    /// <summary>True if a person has given up all other servers, so that this one founds the store unless one answers with it.</summary>
+    public bool FoundsAlone { get; set; }
+
+    /// <summary>Gets the name of a server that has founded another data centre.</summary>
+    public Action<string>? RivalSeen { get; init; }
+
     /// <summary>The pause between two rounds of greetings. It is short, because no gossip brings news in between.</summary>
     public TimeSpan Pause => settings.RetryInterval < Timeout ? settings.RetryInterval : Timeout;
 
@@ -36,6 +45,7 @@ internal sealed class Greeter(
         {
             Recovering = Recovering,
             SavedIndex = SavedIndex,
+            IsOpening = IsOpening,
         };
 
     /// <summary>
@@ -54,7 +64,9 @@ internal sealed class Greeter(
         bool mayFound = own.Expect > 0 && founders.Length >= own.Expect && founders[0] == own.Self
             && all.All(a => a.StoreId.Length == 0 && a.SavedIndex <= own.SavedIndex)
             && known.All(m => all.Any(a => a.Self == m));
-        return mayFound ? founders[..own.Expect] : [];
+
+        // Of several founders, one without the newest backup could lead first. The other servers join this one instead.
+        return mayFound ? founders[..(own.SavedIndex > 0 ? 1 : own.Expect)] : [];
     }
 
     public string PeerUrl(Member server) => $"{link.Tls.StoreSchemes[0]}://{server.StoreEndpoint}";
@@ -138,12 +150,11 @@ internal sealed class Greeter(
     private static string? Conflict(Hello own, Hello other, bool isServer)
     {
         bool areServers = own.Self.StorePort > 0 && other.Self.StorePort > 0;
-        bool haveStores = own.StoreId.Length > 0 && other.StoreId.Length > 0;
         (bool Holds, string Text)[] conflicts =
         [
             (other.Datacenter != own.Datacenter, $"are in the data centres {own.Datacenter} and {other.Datacenter}; join them with -wan"),
             (areServers && !isServer, $"cannot both be servers: the certificate of {other.Self.Name} is not a server's"),
-            (areServers && haveStores && own.StoreId != other.StoreId, "have each founded a data centre"),
+            (areServers && AreRivals(own, other), "have each founded a data centre"),
             (areServers && own.AclPolicy != other.AclPolicy, "differ in acl.enabled or acl.default_policy"),
             (areServers && own.Self.StoreMember == other.Self.StoreMember && own.Self.Name != other.Self.Name,
                 "run on copies of one data folder; start the new server with an empty one"),
@@ -152,9 +163,14 @@ internal sealed class Greeter(
         return Array.Find(conflicts, static conflict => conflict.Holds).Text;
     }
 
+    private static bool AreRivals(Hello own, Hello other) =>
+        own.StoreId.Length > 0 && other.StoreId.Length > 0 && own.StoreId != other.StoreId && own.Datacenter == other.Datacenter;
+
     private StorePlan? Found(Identity now, Hello[] answers)
     {
-        if (!now.MayFound || Founders(Own, answers, now.Servers) is not { Length: > 0 } founders)
+        bool isAlone = FoundsAlone && answers.All(static a => a.StoreId.Length == 0);
+        Member[] founders = isAlone ? [identity.Self] : Founders(Own, answers, now.Servers);
+        if (!now.MayFound || founders.Length == 0)
         {
             return null;
         }
@@ -209,6 +225,11 @@ internal sealed class Greeter(
     private void Learn(Hello other, bool isServer)
     {
         Hello own = Own;
+        if (isServer && AreRivals(own, other))
+        {
+            RivalSeen?.Invoke(other.Self.Name);
+        }
+
         if (Conflict(own, other, isServer) is { } conflict)
         {
             throw new ConsulException($"the agents {own.Self.Name} and {other.Self.Name} {conflict}", 409);

@@ -17,6 +17,9 @@ internal sealed record Hello(Member Self, string Datacenter, int Expect, string 
 
     /// <summary>The index of the backup's state that the server would found a data centre with; 0 for none.</summary>
     public ulong SavedIndex { get; init; }
+
+    /// <summary>True until the server's member has read its files, which may be damaged.</summary>
+    public bool IsOpening { get; init; }
 }
 
 /// <summary>All that a server needs to start its member of the store.</summary>

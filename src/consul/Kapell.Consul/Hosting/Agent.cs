@@ -47,8 +47,8 @@ internal sealed class Agent : IAsyncDisposable
         {
             saved.RefuseWeakerAcls(settings.Security);
 
-            // Of several founders, one without the saved state could lead first. The other servers join this one instead.
-            settings.Expect = Math.Min(settings.Expect, 1);
+            // After the restore of a whole cluster, the other servers come later.
+            settings.Expect = world.Cluster is { AwaitsPeers: true } ? settings.Expect : Math.Min(settings.Expect, 1);
         }
 
         IdentityFile identity = new(world.Folder, settings);
@@ -61,7 +61,11 @@ internal sealed class Agent : IAsyncDisposable
         AgentTokens tokens = new(world.Folder, settings.Security);
         _tls = new AgentTls(settings, new Keyring(world.Folder, settings.Security, time), time);
         _link = new AgentLink(settings, _tls, () => tokens.Agent, time);
-        _greeter = new Greeter(settings, identity, _link, time, world.Log, world.Instances) { SavedIndex = saved.ReadIndex() };
+        _greeter = new Greeter(settings, identity, _link, time, world.Log, world.Instances)
+        {
+            SavedIndex = saved.ReadIndex(),
+            RivalSeen = world.Cluster?.RivalSeen,
+        };
         _server = settings.IsServer ? new Server(settings, identity, _greeter, _link, waiters, world) : null;
         ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint),
             _server is null ? null : _server.HandleAsync, _link, time);

@@ -27,11 +27,11 @@ public static class ConsulCommand
     }
 
     /// <summary>The same for <c>kapell up</c>, which must tell damage from other failures, and backs the server up.</summary>
-    internal static Task<int> RunInClusterAsync(
-        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
+    internal static Task<int> RunInClusterAsync(IReadOnlyList<string> args, ClusterHooks cluster, TimeProvider time, ulong seed,
+        ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         Terminal terminal = new(output, output, Stream.Null, null, Environment.GetEnvironmentVariable, time, new Prng(seed), logs);
-        return RunAsync(args, terminal, isProcess: false, isInCluster: true, stopping);
+        return RunAsync(args, terminal, isProcess: false, cluster, stopping);
     }
 
     /// <summary>Runs the command as the whole process: signals make the agent stop, leave or reload. Returns the exit code.</summary>
@@ -49,10 +49,10 @@ public static class ConsulCommand
     }
 
     internal static Task<int> RunAsync(IReadOnlyList<string> args, Terminal console, bool isProcess, CancellationToken stopping) =>
-        RunAsync(args, console, isProcess, isInCluster: false, stopping);
+        RunAsync(args, console, isProcess, cluster: null, stopping);
 
     private static async Task<int> RunAsync(
-        IReadOnlyList<string> args, Terminal console, bool isProcess, bool isInCluster, CancellationToken stopping)
+        IReadOnlyList<string> args, Terminal console, bool isProcess, ClusterHooks? cluster, CancellationToken stopping)
     {
         try
         {
@@ -81,7 +81,7 @@ public static class ConsulCommand
                 return 0;
             }
 
-            await ServeAsync(flags, console, isProcess, isInCluster, stopping);
+            await ServeAsync(flags, console, isProcess, cluster, stopping);
             return 0;
         }
         catch (OperationCanceledException)
@@ -96,14 +96,15 @@ public static class ConsulCommand
                 VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
             return e switch
             {
-                DamagedStoreException when isInCluster => StoreIsDamaged,
-                InvalidDataException when isInCluster => FileIsUnusable,
+                DamagedStoreException when cluster is not null => StoreIsDamaged,
+                InvalidDataException when cluster is not null => FileIsUnusable,
                 _ => 1,
             };
         }
     }
 
-    private static async Task ServeAsync(AgentFlags flags, Terminal console, bool isProcess, bool isInCluster, CancellationToken stopping)
+    private static async Task ServeAsync(
+        AgentFlags flags, Terminal console, bool isProcess, ClusterHooks? cluster, CancellationToken stopping)
     {
         AgentSettings settings = flags.Load();
         bool isScratch = settings.DataDirectory.Length == 0;
@@ -117,7 +118,7 @@ public static class ConsulCommand
             Surroundings world = new(folder, console.Time, console.Random, log, console.Instances)
             {
                 DockerHost = console.Variable("DOCKER_HOST"),
-                IsInCluster = isInCluster,
+                Cluster = cluster,
             };
             ServiceManager? manager = isProcess ? ServiceManager.Take() : null;
             using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);

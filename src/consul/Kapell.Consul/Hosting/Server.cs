@@ -24,6 +24,7 @@ internal sealed class Server : IDisposable
 {
     private const int RecallsMax = 32;
     private static readonly TimeSpan RecallInterval = TimeSpan.FromSeconds(5), StatePoll = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan RivalsInterval = TimeSpan.FromSeconds(20);
     private readonly AgentSettings _settings;
     private readonly IdentityFile _identity;
     private readonly Greeter _greeter;
@@ -92,6 +93,7 @@ internal sealed class Server : IDisposable
             ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
 
     public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([KeepStoreAsync, Federation.RunAsync, ServeBackupsAsync,
+        FindRivalsAsync,
         _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync],
         stopping);
 
@@ -117,9 +119,19 @@ internal sealed class Server : IDisposable
         }
     }
 
-    private Task ServeBackupsAsync(CancellationToken stopping) => _world.IsInCluster && Platform.IsLinux
+    private Task ServeBackupsAsync(CancellationToken stopping) => _world.Cluster is not null && Platform.IsLinux
         ? ServerExport.ServeAsync(Api, _settings.Security, _world, stopping)
         : Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, stopping);
+
+    /// <summary>Servers that each have a leader would not greet each other again, and their cluster's status must name a split.</summary>
+    private async Task FindRivalsAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            await Task.Delay(_world.Cluster is null ? Timeout.InfiniteTimeSpan : RivalsInterval, _world.Time, stopping);
+            await _greeter.GreetAllAsync([], stopping);
+        }
+    }
 
     private async Task KeepStoreAsync(CancellationToken stopping)
     {
@@ -185,7 +197,7 @@ internal sealed class Server : IDisposable
     {
         string own = _identity.Self.StoreMember;
         int others = (await _greeter.GreetAllAsync([], stopping))
-            .Where(hello => hello.StoreId == plan.Id && hello.Recovering is null && hello.Self.StoreMember != own)
+            .Where(hello => hello.StoreId == plan.Id && hello is { Recovering: null, IsOpening: false } && hello.Self.StoreMember != own)
             .DistinctBy(static hello => hello.Self.StoreMember).Count();
         int all = _identity.Current.Servers.Count(server => server.StoreMember != own) + 1;
         return others > all / 2;
@@ -195,6 +207,7 @@ internal sealed class Server : IDisposable
     {
         using Replica replica =
             new(store.Client, await store.Started.WaitAsync(stopping), _waiters, _settings.Datacenter, Prepare, _world.Time, _world.Log);
+        _greeter.IsOpening = false;
         replica.ReconnectTimeout = _settings.ReconnectTimeout;
         SavedState saved = new(_world.Folder);
         replica.FirstState = () => saved.Exists ? saved.Restore(_settings, _world.Time.GetUtcNow()) : null;
@@ -213,6 +226,7 @@ internal sealed class Server : IDisposable
         }
         finally
         {
+            _greeter.IsOpening = true;
             Api.Replica = null;
             _waiters.WakeAll();
         }

@@ -11,8 +11,8 @@ internal sealed record Surroundings(string Folder, TimeProvider Time, Prng Rando
     /// <summary>The value of DOCKER_HOST.</summary>
     public string? DockerHost { get; init; }
 
-    /// <summary>True if a cluster's backups may ask for a <see cref="ServerExport"/>.</summary>
-    public bool IsInCluster { get; init; }
+    /// <summary>Null unless the server is a cluster's, whose backups may ask for a <see cref="ServerExport"/>.</summary>
+    public ClusterHooks? Cluster { get; init; }
 
     public ILogger Log { get; } = Logs.CreateLogger("consul");
 }
