@@ -46,7 +46,10 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, C
                 "copy it from a server, and run the same command again");
         }
 
-        Dictionary<string, string> kept = new(flags);
+        // A server that joins again keeps its settings, such as its Consul and its folder of volumes. The join decides name and address.
+        Dictionary<string, string> kept = flags
+            .UnionBy(state.OwnFlagsIn(layout).Where(static flag => flag.Key is not ("node-name" or "node-ip")), static flag => flag.Key)
+            .ToDictionary();
         if (own != DualStack.Map(own, static a => HostFacts.NodeAddress("", isIpv6: DualStack.HasIpv6(a))))
         {
             kept["node-ip"] = own; // multi-homed: only this address reaches the other servers

@@ -75,6 +75,17 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
         new KeptFlags(layout).Write(own.UnionBy(Flags, static f => f.Key).ToDictionary());
     }
 
+    /// <summary>Returns the flags that a former server of this cluster had for itself; none for any other folder.</summary>
+    public Dictionary<string, string> OwnFlagsIn(ClusterLayout layout)
+    {
+        // A rotation replaces the CAs, but keeps each key for Secrets.
+        static IEnumerable<string> KeysIn(string? settings) =>
+            (settings ?? "").Split('\n').Where(static line => line.Contains("secret:", StringComparison.Ordinal));
+        bool isOfCluster = KeysIn(SpareKeys.ReadText(layout.PkiFile(ClusterPki.EncryptionFile)))
+            .Intersect(KeysIn(Files.GetValueOrDefault("pki/" + ClusterPki.EncryptionFile))).Any();
+        return isOfCluster ? new KeptFlags(layout).Read().ExceptBy(SharedFlags, static flag => flag.Key).ToDictionary() : [];
+    }
+
     /// <summary>Says why a folder of the same cluster cannot keep its keys for this state's store.</summary>
     /// <returns>Null if they are equal, or only finished rotations lie between them. Those drop no key for Secrets.</returns>
     public string? WhyNotKeysOf(ClusterLayout layout)

@@ -36,8 +36,12 @@ public sealed class ServerInvitationTests : IDisposable
         Directory.CreateDirectory(first.Conf);
         File.WriteAllText(first.PkiFile("ca.key"), "secret");
         File.WriteAllText(first.PkiFile("admin.key"), "of this machine");
+        File.WriteAllText(first.PkiFile("encryption.yaml"), "- {name: key-1, secret: c2VjcmV0}\n");
         new KeptFlags(first).Write(new Dictionary<string, string> { ["node-name"] = "one", ["disable"] = "ingress" });
         ClusterState state = ClusterState.FromJson(ClusterState.Read(first).ToJson());
+        Assert.NotEmpty(state.OwnFlagsIn(first));
+        Assert.Empty(state.OwnFlagsIn(first).Keys.Intersect(state.Flags.Keys));
+        Assert.Empty((state with { Files = new Dictionary<string, string>() }).OwnFlagsIn(first));
         state.Write(second, new Dictionary<string, string> { ["node-name"] = "two" });
         Assert.Equal("secret", File.ReadAllText(second.PkiFile("ca.key")));
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(second.PkiFile("ca.key")));
