@@ -173,7 +173,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         {
             // The store would give out the revisions of the lost writes again, and the nodes' watches would miss those changes.
             return new Refuse("a recovery has cut the store's log, and has not finished",
-                $"kapell recover --lost={Recovery.LastWrites} --data-dir {ShellText.Quote(facts.DataDir)}");
+                $"kapell recover --lost={Recovery.LastWrites} --data-dir {ShellText.Quote(facts.DataDir)}; if the store does not start "
+                    + $"even then, {SetAside(facts)}, and kapell up shows the way on. Keep the volumes");
         }
 
         if (!facts.HasStore && isAlone)

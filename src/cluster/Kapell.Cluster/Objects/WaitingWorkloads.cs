@@ -19,6 +19,8 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly HashSet<string> _fullNodes =
         [.. nodes.Where(static n => n.Condition("DiskPressure").Text("status") == "True").Select(static n => n.Name)];
 
+    private readonly HashSet<string> _cordonedNodes = [.. nodes.Where(static n => n.Spec.Bool("unschedulable")).Select(static n => n.Name)];
+
     private readonly ILookup<string, string> _nodeByClaim = volumes.Where(static v => v.Status.Text("phase") == "Bound")
         .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
 
@@ -64,13 +66,20 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
             if (_nodeByHeldClaim[claim].FirstOrDefault() is { } holder)
             {
                 return new ProblemException($"{workload} waits, because its claim {VisibleText.Line(claim)} is being moved or restored",
-                    $"kapell volumes move {VisibleText.Line(claim)} {holder}; only if that command has ended, since this calls it off");
+                    $"kapell volumes move {VisibleText.Line(claim)} {holder}; only if that command has ended, since this calls it off. "
+                        + "Repeat a restore of several claims instead, or they keep files of different moments");
             }
 
             if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_fullNodes.Contains) is { } full)
             {
                 return new ProblemException($"{workload} waits for room on {full}, whose disk has its claim {VisibleText.Line(claim)}",
                     $"make room on the disk of {full}; it takes pods five minutes later");
+            }
+
+            if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_cordonedNodes.Contains) is { } cordoned)
+            {
+                return new ProblemException(VisibleText.Line($"{workload} waits, because its claim {claim} is on the cordoned {cordoned}"),
+                    VisibleText.Line($"kubectl uncordon {cordoned}; or kapell volumes move {claim} NODE"));
             }
         }
 

@@ -27,6 +27,9 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     private DateTimeOffset _limitsAt;
     private DateTimeOffset _idleUntil;
     private DateTimeOffset _scratchDue;
+
+    /// <summary>The signals after the last measurement of the pods' sizes; empty after one that failed.</summary>
+    private IReadOnlyDictionary<string, NodeSignal> _measured = new Dictionary<string, NodeSignal>();
     private (PodWorker Worker, DateTimeOffset Until, bool IsSoft)? _victim;
 
     public async Task RunAsync(CancellationToken cancellation)
@@ -156,17 +159,21 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     {
         ScratchOverruns[] asking = [.. _scratch.Where(scratch => _settings.BeyondClaims && !_settings.EvictFor.Contains(scratch.Signal)
             && signals.TryGetValue(scratch.Signal, out NodeSignal disk) && scratch.WantsSizes(disk))];
-        if (asking.Length == 0 || now < _scratchDue)
+        bool HasShrunk(ScratchOverruns scratch) =>
+            _measured.TryGetValue(scratch.Signal, out NodeSignal then) && signals[scratch.Signal].Available < then.Available / 8 * 7;
+        if (asking.Length == 0 || (now < _scratchDue && !asking.Any(HasShrunk)))
         {
             return false;
         }
 
-        // A disk may stay nearly full for months, so measuring takes at most a twentieth of the time.
+        // A disk may stay nearly full for months, so measuring takes at most a twentieth of the time while its room lasts.
+        _measured = new Dictionary<string, NodeSignal>();
         _scratchDue = now + (6 * MeasureEvery); // after a failure, which must not hold up evictions for memory
         PodWorker[] running = [.. workers().Where(static w => w.Termination is null)];
         IReadOnlyList<PodConsumption> sizes = await MeasureAsync(running, withStorage: true, stopping);
         _scratchDue = now + ((services.Time.GetSteadyNow() - now) * 20);
         signals = services.Signals(); // A pod may have filled the disk during the measurement, which then is no baseline.
+        _measured = signals;
         foreach (ScratchOverruns scratch in asking)
         {
             if (signals.TryGetValue(scratch.Signal, out NodeSignal disk) && scratch.Find(sizes, disk) is (Pod pod, Termination verdict))

@@ -153,6 +153,9 @@ public sealed class UnattendedTests
         KubeObject full = Parse("{metadata: {name: dead}, status: {conditions: [{type: DiskPressure, status: 'True'}]}}");
         Assert.Equal("ReplicaSet shop/db waits for room on dead, whose disk has its claim shop/data",
             Assert.Single(new WaitingWorkloads([full], [volume]).Among(pods[..^1])).Why);
+        KubeObject cordoned = Parse("{metadata: {name: dead}, spec: {unschedulable: true}}");
+        Assert.StartsWith("kubectl uncordon dead;", Assert.Single(new WaitingWorkloads([cordoned], [volume]).Among(pods[..^1])).NextStep,
+            StringComparison.Ordinal);
         Assert.Equal("ReplicaSet shop/db waits, because dead has left with its claim shop/data",
             Assert.Single(new WaitingWorkloads([Node("well", "True")], [volume]).Among(pods[..^1])).Why);
 

@@ -52,7 +52,7 @@ public sealed class StoreSwapTests
 
         Refuse refusal = Assert.IsType<Refuse>(new ServerLife(machineMark: null, TimeSpan.FromMinutes(1)).Next(facts));
 
-        Assert.Equal("kapell recover --lost=writes --data-dir /data", refusal.Next);
+        Assert.StartsWith("kapell recover --lost=writes --data-dir /data;", refusal.Next, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -13,6 +13,7 @@ internal static class Gauges
     private const string Measure = """
         for process in $(pgrep -x 'kapell|containerd'); do
           name=$(cat /proc/$process/comm)-$(tr '\0' '\n' </proc/$process/cmdline | sed -n 2p | tr -d -)
+          [ $name != kapell-join ] || [ ! -d /var/lib/kapell/etcd ] || name=kapell-up # either command starts a server
           awk -v name=$name '/^RssAnon/ { print $2, "memory-KiB", name } /^Threads/ { print $2, "threads", name }' /proc/$process/status
           echo $(ls /proc/$process/fd | wc -l) descriptors $name
         done

@@ -33,7 +33,7 @@ internal static class Growth
             long[] values = [.. samples.Select(sample => sample.GetValueOrDefault(gauge))];
             (long early, long late) = (values.Take(values.Length / 2).Max(), values.TakeLast(values.Length / 4).Min());
 
-            // The proxy keeps a chain for each number of endpoints that a rollout has passed through, which adds a few percent.
+            // A sum over all machines varies by a few percent with the places of the pods.
             if (late - early > Math.Max(Tolerance(gauge), early / 10))
             {
                 yield return $"{gauge} grew: {string.Join(' ', values)}";
