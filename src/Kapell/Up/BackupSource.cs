@@ -176,7 +176,7 @@ internal static class BackupSource
 
     /// <summary>True also if a volume was empty or not delivered, because it may have a later snapshot.</summary>
     private static bool NeedsRepository(string file, string phrase) => ClusterBackup.ReadLinks(file, phrase).Count > 0
-        || ClusterBackup.ReadTable(file, phrase, TimeProvider.System).Table.Any(static row => row is { Offset: 0, HasFiles: false });
+        || ClusterBackup.ReadTable(file, phrase, TimeProvider.System).Table.Any(static row => row is { Offset: <= 0, HasFiles: false });
 
     public static UpException Unreadable(string source, InvalidDataException reason) => new($"{source} cannot be read: {reason.Message}",
         "kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "

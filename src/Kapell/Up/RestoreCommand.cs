@@ -46,6 +46,9 @@ internal static class RestoreCommand
             "With --only or --hosted: show what would be restored and left out, and change nothing.");
         FlagValue<bool> allowsEmpty = flags.Bool(ClaimRestore.EmptyFlag, false,
             "With --only or --hosted: give a claim whose files are lost an empty volume, on which its pods then start.");
+        FlagValue<string> files = flags.Choice(ClaimRestore.FilesFlag, "kept", ["kept", ClaimRestore.Newest, ClaimRestore.OfBackup],
+            "With --only and --at: the files of a deleted claim. kept: as at the deletion, or else the backup's; refused if the claims of "
+                + "one pod would differ in that. newest: the same without that check. backup: always the backup's.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
             "Do without damaged volumes; with --at, also without the changes after the damage in a backup's log.");
         FlagValue<string> moment = flags.String("at", "",
@@ -101,6 +104,11 @@ internal static class RestoreCommand
             "now" => Timeline.End,
             _ => PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone),
         };
+        if (flags.WasSet(ClaimRestore.FilesFlag) && (isWhole || at is null))
+        {
+            throw new FlagException($"--{ClaimRestore.FilesFlag} needs --only and --at");
+        }
+
         if (flags.Arguments.Count > 1 || (flags.Arguments.Count == 0 && at is null))
         {
             throw new FlagException("name the one backup, or a moment with --at");
@@ -139,6 +147,8 @@ internal static class RestoreCommand
             {
                 AllowsEmpty = allowsEmpty.Value,
                 AllowsEmptyHosted = hosted.Value,
+                AllowsMixed = files.Value == ClaimRestore.Newest,
+                PrefersBackup = files.Value == ClaimRestore.OfBackup,
                 DownloadDir = downloadDir,
             };
             if (!hosted.Value)

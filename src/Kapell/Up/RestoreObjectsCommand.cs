@@ -25,6 +25,12 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
     /// <inheritdoc cref="ClaimRestore.AllowsEmptyHosted"/>
     public bool AllowsEmptyHosted { get; init; }
 
+    /// <inheritdoc cref="ClaimRestore.AllowsMixed"/>
+    public bool AllowsMixed { get; init; }
+
+    /// <summary>True takes the backup's files although a node has kept newer ones.</summary>
+    public bool PrefersBackup { get; init; }
+
     /// <inheritdoc cref="Node.Restoring.RestoreOptions.DownloadDir"/>
     public string? DownloadDir { get; init; }
 
@@ -67,6 +73,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             {
                 IsShared = File.Exists(layout.NameFile),
                 Earlier = new EarlierCopies(source, file, at, phrase, layout, time),
+                Empty = listed.Empty,
                 At = at,
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
@@ -74,7 +81,8 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
                 {
                     AllowsEmpty = AllowsEmpty,
                     AllowsEmptyHosted = AllowsEmptyHosted,
-                    IsUndo = at is not null,
+                    AllowsMixed = AllowsMixed,
+                    IsUndo = at is not null && !PrefersBackup,
                 };
             await copy(aside.Client, live, ClaimsOf, report, stopping);
             report.End(aside.Facts.Time, isDryRun);

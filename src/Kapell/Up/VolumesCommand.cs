@@ -7,6 +7,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Status;
@@ -19,7 +20,7 @@ namespace Kapell.Cli.Up;
 internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, TimeProvider time, TextReader input, TextWriter output)
 {
     private static readonly (string Verb, string Flags)[] Forms =
-        [("list", "output"), ("move", "timeout yes dry-run"), ("restore", "at to accept-damage timeout yes dry-run")];
+        [("list", "output"), ("move", "timeout yes dry-run"), ("restore", "at to alone accept-damage timeout yes dry-run")];
 
     public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static form => form.Verb)];
 
@@ -36,16 +37,21 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
     /// <summary>True restores the last copy even if it is not whole.</summary>
     public bool AcceptsDamage { get; init; }
 
+    /// <summary>True restores claims without the others of their pods.</summary>
+    public bool IsAlone { get; init; }
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextReader input, TextWriter output)
     {
         FlagSet flags = new("kapell volumes [list|move|restore]",
             "The files of local-path claims, each of which lies on one node. A claim is NAMESPACE/NAME. Run it on a server.\n"
                 + "  list            each claim with its node, its use, and the age and place of its newest copy\n"
                 + "  move CLAIM NODE stop its pods, copy it and their other claims to that node, and start them there\n"
-                + "  restore CLAIM   put the files of this server's copy into the claim, or into a new one");
+                + "  restore CLAIM   put the files of this server's copy into the claim, or into a new one. Name all claims of a pod");
         ClusterFlags cluster = new(flags, "The server's folder.");
         FlagValue<string> at = flags.String("at", "now", $"With restore: take the last copy before this moment: now, {PastTime.Examples}.");
         FlagValue<string> to = flags.String("to", "", "With restore: the name of a new claim in the same namespace. No pod is stopped.");
+        FlagValue<bool> alone = flags.Bool(RewindChoice.AloneFlag, false,
+            "With restore: leave the pod's other claims as they are. A database whose log is on one of them may not start.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
             "With restore: take the last copy even if it is incomplete, or not of one moment.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long pods may take to stop, and to start.");
@@ -67,6 +73,11 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             throw new FlagException("--to takes a name without a namespace; the new claim is in that of its original");
         }
 
+        if (to.Value.Length > 0 && flags.Arguments.Count > 2)
+        {
+            throw new FlagException("--to is for one claim");
+        }
+
         ClusterLayout layout = cluster.Layout();
         await NodeOwner.BecomeAsync(layout, time);
         ReadyState server = RunningServer.Of(layout);
@@ -84,12 +95,13 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             IsConfirmed = yes.Value,
             IsDryRun = dryRun.Value,
             AcceptsDamage = acceptsDamage.Value,
+            IsAlone = alone.Value,
         };
         string claim = flags.Arguments[1];
         DateTimeOffset moment = at.Value == "now" ? time.GetUtcNow() : PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone);
         await AsideCluster.UseScratchAsync(layout, layout.Backups, (scratch, stopping) => verb == "move"
             ? command.MoveAsync(claim, flags.Arguments[2], scratch, stopping)
-            : command.RestoreAsync(claim, moment, to.Value, scratch, stopping));
+            : command.RestoreAsync([.. flags.Arguments.Skip(1)], moment, to.Value, scratch, stopping));
         return 0;
     }
 
@@ -161,10 +173,13 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
     /// <returns>The verb.</returns>
     private static string CheckArguments(FlagSet flags)
     {
+        static bool IsClaim(string word) => word.Split('/') is [[_, ..], [_, ..]];
+
         string verb = flags.Arguments switch
         {
             [] or ["list"] => "list",
-            ["move", _, _] or ["restore", _] when flags.Arguments[1].Split('/') is [[_, ..], [_, ..]] => flags.Arguments[0],
+            ["move", string claim, _] when IsClaim(claim) => "move",
+            ["restore", _, ..] when flags.Arguments.Skip(1).All(IsClaim) => "restore",
             _ => throw new FlagException("say list, move NAMESPACE/CLAIM NODE, or restore NAMESPACE/CLAIM"),
         };
         IEnumerable<string> FlagsOf(Func<string, bool> which) => Forms.Where(f => which(f.Verb)).SelectMany(static f => f.Flags.Split(' '));
@@ -221,30 +236,39 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         }
     }
 
-    private async Task RestoreAsync(string name, DateTimeOffset at, string newName, string scratch, CancellationToken stopping)
+    private async Task RestoreAsync(string[] names, DateTimeOffset at, string newName, string scratch, CancellationToken stopping)
     {
         Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
-        LocalClaim claim = ClaimGroup.Find(volumes.Keys, name);
-        SavedCopy copy = SavedCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), at)
-            ?? throw new UpException($"this server has no copy of {name} from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before",
-                "choose a later moment, or a server that kapell volumes names");
-        copy = AcceptsDamage ? copy.Newer ?? copy : copy;
-        ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
+        LocalClaim[] claims = [.. names.Distinct().Select(name => ClaimGroup.Find(volumes.Keys, name))];
+        LocalClaim first = claims[0];
         bool replaces = newName.Length == 0;
-        (ClaimGroup group, bool keepsFiles) = await rewind.CheckAsync(claim, copy, stopsPods: replaces, stopping);
-        string target = replaces ? name : $"{group.Namespace}/{newName}";
-        string fate = keepsFiles ? $"{claim.Node} keeps its present files in volumes/.deleted for a week, while there is room"
-            : $"its present files may be ERASED at once, because {claim.Node} is short of room; "
+        RewindChoice choice = new(new VolumeCopies(layout, time).List(), at) { AcceptsDamage = AcceptsDamage };
+        choice.CheckCompanions(claims, await ClaimGroup.OfAsync(client, first, volumes.Keys, stopping), isAlone: IsAlone || !replaces);
+        Dictionary<LocalClaim, SavedCopy> copies = choice.Of(claims);
+
+        ClaimRewind rewind = new(client, layout, Timeout, time, output)
+        {
+            Progress = Console.Error.WriteLine,
+            IsResumed = claims.Any(claim => VolumeHold.Of(volumes[claim]) is not null),
+        };
+        (ClaimGroup group, bool keepsFiles) = await rewind.CheckAsync(copies, stopsPods: replaces, stopping);
+        string fate = keepsFiles ? $"{first.Node} keeps its present files in volumes/.deleted for a week, while there is room"
+            : $"its present files may be ERASED at once, because {first.Node} is short of room; "
                 + "kapell backup save --backup-volumes first keeps them";
-        output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}"
-            + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(name, time.GetUtcNow())));
+        string TargetOf(LocalClaim claim) => replaces ? claim.Name : $"{group.Namespace}/{newName}";
+        foreach ((LocalClaim claim, SavedCopy copy) in copies)
+        {
+            output.WriteLine(VisibleText.Line($"{TargetOf(claim)} gets the files as of {copy.Describe(time.GetUtcNow())}"
+                + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(claim.Name, time.GetUtcNow())));
+        }
+
         if (GoesOn(asks: replaces))
         {
             await AllowReceivingAsync(stopping);
             using PosixSignalRegistration hangUp = OutliveTerminal();
-            await (replaces ? rewind.ReplaceAsync(group, copy, scratch, stopping)
-                : rewind.CreateAsync(ClaimGroup.KeyOf(target), claim, volumes[claim], copy, scratch, stopping));
-            output.WriteLine(VisibleText.Line($"{target} is restored"));
+            await (replaces ? rewind.ReplaceAsync(group, copies, scratch, stopping)
+                : rewind.CreateAsync(ClaimGroup.KeyOf(TargetOf(first)), first, volumes[first], copies[first], scratch, stopping));
+            Array.ForEach(claims, claim => output.WriteLine(VisibleText.Line($"{TargetOf(claim)} is restored")));
         }
     }
 

@@ -97,6 +97,34 @@ public sealed class VolumeMoveTests
         await server.SaysAsync("^node2$", Outdated);
     }
 
+    [Fact]
+    public async Task A_pods_claims_stay_together_and_of_one_moment()
+    {
+        const string Undo = "kapell restore --at $(cat /tmp/at) --only default";
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 1);
+        Shell server = lab.On("server");
+        await server.UntilAsync("kubectl wait --for=condition=Ready node/node1");
+        await server.ApplyAsync(Writer.Replace("{kapell.io/backup: never}", "{}", StringComparison.Ordinal));
+        await server.UntilAsync("^node1 true$", Place);
+
+        // The claim tmp is empty, which is no fault of a backup.
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo saved >/rows/mark'");
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await server.RunAsync("kapell backup verify && sleep 2 && date -u +%FT%TZ >/tmp/at && sleep 1");
+
+        await server.RunAsync("kubectl scale statefulset db --replicas=0 && kubectl wait --for=delete pod/db-0 --timeout=3m");
+        await server.SaysAsync("log-db-0 goes from node1 to server", "kapell volumes move default/rows-db-0 server");
+        await server.RunAsync("kubectl delete statefulset,pvc --all && kubectl wait --for=delete pv --all --timeout=3m");
+        await server.RunAsync("rm -r $(dirname /var/lib/kapell/volumes/.deleted/*/mark)");
+
+        await server.RefusesAsync("has kept only the files of default/log-db-0", Undo);
+        await server.SaysAsync("^0$", "kubectl get statefulsets -o name | wc -l");
+        await server.RunAsync(Undo + " --files=backup");
+        await server.UntilAsync("^server true$", Place);
+        await server.SaysAsync("^saved$", Mark);
+    }
+
     private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)
     {
         await server.RunAsync("kapell backup save /tmp/last.backup --backup-volumes && cp /var/lib/kapell/pki/recovery-phrase /tmp/phrase");
@@ -114,7 +142,7 @@ public sealed class VolumeMoveTests
         // A server that has never invited a machine lacks this role.
         await server.RunAsync("kubectl delete clusterrole kapell:joined-nodes");
         await server.UntilAsync("kapell backup save --backup-volumes");
-        await server.RunAsync("kubectl exec db-0 -- rm /rows/mark && kapell volumes restore default/rows-db-0 --yes");
+        await server.RunAsync("kubectl exec db-0 -- rm /rows/mark && kapell volumes restore default/rows-db-0 --alone --yes");
         await server.SaysAsync("^last$", Mark);
     }
 
@@ -187,13 +215,16 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl wait --for=jsonpath={.status.capacity.storage}=9Gi pvc/earlier --timeout=3m");
         await server.RunAsync("kubectl delete pvc earlier");
 
-        await server.RunAsync("kubectl cordon node1");
+        await server.RefusesAsync("kapell volumes restore default/rows-db-0 default/log-db-0,", restore + " --yes");
+        restore += " default/log-db-0";
+        await server.RunAsync("kubectl exec db-0 -- touch /log/later && kubectl cordon node1");
         await server.RefusesAsync("could not start again on node1: it is cordoned", restore + " --yes");
         await server.RunAsync("kubectl uncordon node1");
         await server.UntilAsync(restore + " --dry-run");
         await server.RefusesAsync("nothing was changed", restore + " </dev/null");
         await server.RunAsync(restore + " --yes");
         await server.SaysAsync("^second$", Mark);
+        await server.RunAsync("kubectl exec db-0 -- test ! -e /log/later");
         await node.RunAsync("grep -x third /var/lib/kapell/volumes/.deleted/*/mark");
         await server.UntilAsync("^3$", "kubectl get pv -o name | wc -l");
     }

@@ -4,8 +4,10 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
+using Kapell.Component;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
 
@@ -25,6 +27,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     private readonly HashSet<string> _unwanted = [];
     private LocalClaim[] _claims = [];
     private string? _server;
+    private KubeClient? _client;
 
     /// <summary>Null puts the files into the backup itself.</summary>
     public VolumeRepository? Repository { get; init; }
@@ -49,6 +52,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     public async Task WriteAsync((KubeClient Client, string Server)? cluster, PartBackup parts, CancellationToken stopping)
     {
         (_claims, _server) = (cluster is null ? [] : await ListAsync(cluster.Value.Client, stopping), cluster?.Server);
+        _client = cluster?.Client;
         NodeVolumes? nodes = cluster is null ? null : new(cluster.Value.Client, layout, time);
         LocalClaim[] remote = [.. _claims.Where(claim => claim.Node != _server)];
         string[] own = !Directory.Exists(layout.Volumes) ? [] : [.. Directory.GetFileSystemEntries(layout.Volumes)
@@ -94,7 +98,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     public async Task CopyBetweenBackupsAsync(
         IEnumerable<LocalClaim> due, LocalClaim[] wanted, (KubeClient Client, string Server) cluster, CancellationToken stopping)
     {
-        (_claims, _server) = (wanted, cluster.Server);
+        (_claims, _server, _client) = (wanted, cluster.Server, cluster.Client);
         NodeVolumes nodes = new(cluster.Client, layout, time);
         foreach (LocalClaim claim in due.Where(claim => !_saved.ContainsKey(claim.Volume)))
         {
@@ -157,7 +161,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
             // In a backup, an empty volume must not hide an earlier copy. A claim with a period needs a snapshot all the same.
             if (content == VolumeContent.Empty && (sections is not null || found is null))
             {
-                _saved[claim.Volume] = new VolumeSection(claim.Volume, null);
+                _saved[claim.Volume] = new VolumeSection(claim.Volume, null) { Offset = VolumeSection.Empty };
                 return null;
             }
 
@@ -244,13 +248,28 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
         catch (Exception e) when (TreeArchive.IsFault(e))
         {
-            if (!Path.Exists(Path.Combine(layout.Volumes, row.Volume)))
+            bool isGone = !Path.Exists(Path.Combine(layout.Volumes, row.Volume));
+            if (isGone && (claim is null || await IsDeletedAsync(claim, stopping)))
             {
-                return row; // The provisioner has deleted the volume since it was listed.
+                return row;
             }
 
-            Lack(TitleOf(row.Volume), e.Message);
+            Lack(TitleOf(row.Volume), isGone ? "its folder has left this server during the backup, as by a move" : e.Message);
             return row with { HasFailed = true };
+        }
+    }
+
+    /// <returns>False also if that cannot be checked.</returns>
+    private async Task<bool> IsDeletedAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        try
+        {
+            KubeObject? volume = await _client!.FindAsync(Resources.PersistentVolumes, new ObjectKey("", claim.Volume), stopping);
+            return volume is null || volume.Status.Text("phase") == "Released";
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return false;
         }
     }
 

@@ -38,6 +38,15 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
             ? whole with { Newer = past[0] } : past.FirstOrDefault();
     }
 
+    /// <summary>Chooses the newest whole copies up to a time that were made together.</summary>
+    /// <param name="volumes">The copies of each volume.</param>
+    /// <returns>One copy for each volume; null if no moment has them all.</returns>
+    public static SavedCopy[]? Together(IReadOnlyList<SavedCopy[]> volumes, DateTimeOffset at) => volumes[0]
+        .Where(copy => copy.IsWhole && copy.Time <= at).OrderByDescending(static copy => copy.Time)
+        .Select(first => volumes.Select(copies => copies.Where(copy => copy.IsWhole && copy.IsBeside(first))
+            .MinBy(copy => (copy.Time - first.Time).Duration())).OfType<SavedCopy>().ToArray())
+        .FirstOrDefault(copies => copies.Length == volumes.Count);
+
     public static string AgeOf(DateTimeOffset at, DateTimeOffset now) => (now - at) switch
     {
         { TotalMinutes: < 2 } age => $"{Math.Max(0, age.TotalSeconds):0} s",
@@ -52,6 +61,10 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>A sentence to append, which offers the <see cref="Newer"/> copy; empty if there is none.</summary>
     public string OfferNewer(string claim, DateTimeOffset now) => Newer is null ? ""
         : $". There is also a copy of {Newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that";
+
+    /// <summary>The snapshots of one pause are written one after the other, and the shortest period is a minute.</summary>
+    private bool IsBeside(SavedCopy other) =>
+        Backup == other.Backup && (Backup is not null || (Time - other.Time).Duration() < TimeSpan.FromSeconds(10));
 }
 
 /// <summary>Finds the copies of volumes on this server. It reads each file once. Thread-safe.</summary>

@@ -47,6 +47,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>The volumes that were missing, or whose node did not deliver, when the backup was saved.</summary>
     public HashSet<string> Unsaved { get; } = [];
 
+    /// <summary>The volumes that had no files when the backup was saved.</summary>
+    public HashSet<string> Empty { get; } = [];
+
     /// <summary>A line for each volume that is restored with a difference, or whose former files were moved away.</summary>
     public List<string> Warnings { get; } = [];
 
@@ -93,6 +96,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
             // A volume's second row is the server's stale copy.
             Unsaved.UnionWith(table.DistinctBy(static r => r.Volume).Where(static r => r.Offset == 0).Select(static r => r.Volume));
+            Empty.UnionWith(table.DistinctBy(static r => r.Volume)
+                .Where(static r => r is { Offset: not 0, HasFiles: false, HasFailed: false }).Select(static r => r.Volume));
             foreach (VolumeSection row in table)
             {
                 Snapshot? later = At is { } until ? sections.FindLater(row, until) : null;

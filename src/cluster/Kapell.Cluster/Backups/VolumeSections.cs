@@ -9,7 +9,10 @@ namespace Kapell.Cluster.Backups;
 /// <param name="Node">The node that had the volume; null for the backup's server.</param>
 internal sealed record VolumeSection(string Volume, string? Node)
 {
-    /// <summary>The section's position in the file; 0 if the backup has none.</summary>
+    /// <summary>The <see cref="Offset"/> of a volume that had no files. It has no section, so that it hides no earlier copy.</summary>
+    public const long Empty = -1;
+
+    /// <summary>The section's position in the file; 0 or <see cref="Empty"/> if the backup has none.</summary>
     public long Offset { get; init; }
 
     public bool HasFiles { get; init; }

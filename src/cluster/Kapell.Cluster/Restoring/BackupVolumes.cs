@@ -24,6 +24,9 @@ internal sealed class BackupVolumes(
     /// <summary>True if the workers have their volumes in this server's folder, as those of a named cluster do.</summary>
     public bool IsShared { get; init; }
 
+    /// <inheritdoc cref="VolumeRestore.Empty"/>
+    public IReadOnlySet<string> Empty { get; init; } = new HashSet<string>();
+
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
     public bool IsOnDisk(string volume) => VolumeFolder.HasFiles(PathOf(volume));
@@ -109,6 +112,11 @@ internal sealed class BackupVolumes(
         if (!Path.Exists(Path.Combine(_staging, volume)))
         {
             throw new UpException(restore.Faults.FirstOrDefault($"the backup has no volume {volume}"), "choose another backup");
+        }
+
+        if (!restore.Has(volume))
+        {
+            output.WriteLine(VisibleText.Line($"warning: this copy of the volume {volume} is EMPTY; an earlier --at may have files"));
         }
     }
 }

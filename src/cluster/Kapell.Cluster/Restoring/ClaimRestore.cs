@@ -23,11 +23,18 @@ internal sealed class ClaimRestore(
     /// <summary>The flag of <c>kapell restore</c> that sets <see cref="AllowsEmpty"/>.</summary>
     public const string EmptyFlag = "allow-empty-volumes";
 
+    /// <summary>The flag that says which files a deleted claim gets, and its values for <see cref="AllowsMixed"/> and no undo.</summary>
+    public const string FilesFlag = "files", Newest = "newest", OfBackup = "backup";
+
     /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
         VolumeAnnotations.SelectedNode, VolumeAnnotations.Provisioner, VolumeAnnotations.OldProvisioner];
 
     private readonly HashSet<string> _silentNodes = [];
+    private readonly SavedGroups _groups = new(backup.Client, files);
+
+    /// <summary>The claims that have got the backup's files, or would in a dry run.</summary>
+    private readonly List<LocalClaim> _rewound = [];
 
     /// <summary>True if a claim whose files are lost comes back empty. Otherwise it is refused.</summary>
     public bool AllowsEmpty { get; init; }
@@ -37,6 +44,9 @@ internal sealed class ClaimRestore(
 
     /// <summary>True prefers the folder of a deleted volume to the backup's copy, which lacks all later writes.</summary>
     public bool IsUndo { get; init; }
+
+    /// <summary>True lets an undo give the claims of one pod files of different moments.</summary>
+    public bool AllowsMixed { get; init; }
 
     private RequestOptions Options => new() { DryRun = isDryRun };
 
@@ -74,6 +84,7 @@ internal sealed class ClaimRestore(
         }
 
         saved = await FollowMoveAsync(saved, stopping);
+        await RefuseMixedAsync(saved, stopping);
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
         string? note = !VolumeRelocation.IsLocalPath(saved) ? null
@@ -88,6 +99,31 @@ internal sealed class ClaimRestore(
     }
 
     public bool IsSaved(string volume) => files.IsSaved(volume);
+
+    /// <summary>Returns a warning for each claim that has got the backup's files beside a claim of its pod with newer ones.</summary>
+    public async Task<List<(string Claim, string Warning)>> FindMixedAsync(CancellationToken stopping)
+    {
+        List<(string, string)> mixed = [];
+        foreach (LocalClaim claim in _rewound)
+        {
+            List<string> newer = [];
+            foreach (KubeObject other in await _groups.SavedCompanionsAsync(claim, stopping))
+            {
+                if (!_rewound.Exists(rewound => rewound.Volume == other.Name) && await ExistsAsync(other, stopping))
+                {
+                    newer.Add(LocalClaims.Of(other)!.Name);
+                }
+            }
+
+            if (newer.Count > 0)
+            {
+                mixed.Add((claim.Name, $"warning: its pod also uses {string.Join(" and ", newer)}, whose files may be newer. If they must "
+                    + $"fit together, as a database and its log: kapell volumes restore {claim.Name} {string.Join(' ', newer)} --at TIME"));
+            }
+        }
+
+        return mixed;
+    }
 
     /// <summary>False if a saved claim would come back empty.</summary>
     public async Task<bool> HasDataAsync(KubeObject claim, CancellationToken stopping)
@@ -129,6 +165,38 @@ internal sealed class ClaimRestore(
         return volume is null ? null : await RefillAsync(volume, stopping);
     }
 
+    private async Task<bool> ExistsAsync(KubeObject volume, CancellationToken stopping) =>
+        await BackupObjects.FindAsync(live, Resources.PersistentVolumes, volume.Key, stopping) is not null;
+
+    /// <summary>Refuses all deleted claims of a pod if their node has kept the files of only some.</summary>
+    private async Task RefuseMixedAsync(KubeObject saved, CancellationToken stopping)
+    {
+        if (!IsUndo || AllowsMixed || !files.IsSaved(saved.Name) || LocalClaims.Of(saved) is not { IsProvisioned: true } claim)
+        {
+            return;
+        }
+
+        Task<bool> IsKeptAsync(KubeObject volume) =>
+            IsAtHomeAsync(LocalClaims.Of(volume)!, new WantedDeletion(volume.Spec.Get("claimRef").Text("uid"), IsExact: true), stopping);
+        foreach (KubeObject other in await _groups.SavedCompanionsAsync(claim, stopping))
+        {
+            if (await ExistsAsync(other, stopping))
+            {
+                continue;
+            }
+
+            bool isKept = await IsKeptAsync(saved);
+            if (isKept != await IsKeptAsync(await FollowMoveAsync(other, stopping)))
+            {
+                string companion = LocalClaims.Of(other)!.Name;
+                throw new UpException($"its pod also uses {companion}, and the node has kept only the files of "
+                    + $"{(isKept ? claim.Name : companion)}. They may not fit the backup's older ones of the other claim",
+                    $"add --{FilesFlag}={OfBackup} for files of one moment, as a database needs; or --{FilesFlag}={Newest} for the newest "
+                        + "of each claim");
+            }
+        }
+    }
+
     private async Task<string?> RefillAsync(KubeObject volume, CancellationToken stopping)
     {
         if (LocalClaims.Of(volume) is not { IsProvisioned: true } claim)
@@ -144,6 +212,7 @@ internal sealed class ClaimRestore(
             }
 
             await (isDryRun ? Task.CompletedTask : TakeOverAsync(claim, stopping));
+            _rewound.Add(claim);
             return $"{claim.Node} is removed, so its files come from the backup to {node}";
         }
 
@@ -172,6 +241,7 @@ internal sealed class ClaimRestore(
                 await (claim.Node == node ? files.RestoreAsync(claim.Volume, stopping) : files.SendAsync(claim, nodes, stopping));
             }
 
+            _rewound.Add(claim);
             return $"its lost files on {claim.Node} come from the backup; restart the pods that use it";
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
@@ -311,16 +381,16 @@ internal sealed class ClaimRestore(
             && !await IsAtHomeAsync(claim, wanted with { IsExact = files.IsSaved(claim.Volume) }, stopping))
         {
             throw new UpException($"{claim.Node} has not kept its files; if it had moved, they may be on {silent}, which does not answer",
-                $"start {silent}; if it is lost, kapell remove {silent}. Without --at, a backup's file gives its own copy");
+                $"start {silent}; if it is lost, kapell remove {silent}. --{FilesFlag}={OfBackup} takes the backup's copy");
         }
 
         // An empty volume has moved together with its pod's other claims, and must come back beside them.
-        if (keeper is null && wantsKept && !await IsAtHomeAsync(claim, WantedDeletion.Last, stopping))
+        if (keeper is null && wantsKept && IsUndo && !await IsAtHomeAsync(claim, WantedDeletion.Last, stopping))
         {
             keeper = await FindKeeperAsync(all, claim, WantedDeletion.Last, stopping);
         }
 
-        string home = keeper ?? claim.Node;
+        string home = keeper ?? await FindCompanionsNodeAsync(claim, wanted, stopping) ?? claim.Node;
         if (home == claim.Node && VolumeHold.Of(saved) is null)
         {
             return saved;
@@ -329,6 +399,21 @@ internal sealed class ClaimRestore(
         JsonObject moved = saved.ToNode();
         moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
         return KubeObject.From(moved);
+    }
+
+    /// <summary>Returns another node on which a claim of the same pod exists, unless this claim's own node has its files.</summary>
+    private async Task<string?> FindCompanionsNodeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
+    {
+        foreach (KubeObject saved in files.IsShared ? [] : await _groups.CompanionsAsync(claim, stopping))
+        {
+            if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, saved.Key, stopping) is { IsDeleting: false } volume
+                && LocalClaims.Of(volume) is { } other && other.Node != claim.Node)
+            {
+                return await IsAtHomeAsync(claim, wanted, stopping) ? null : other.Node;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Returns a ready node that has kept a volume at its deletion, and prefers the claim's own.</summary>
@@ -451,9 +536,14 @@ internal sealed class ClaimRestore(
             return $"with its files as they were when it was deleted, on {claim.Node}";
         }
 
-        if (!files.IsSaved(claim.Volume) || files.IsOnDisk(claim.Volume))
+        if (files.IsOnDisk(claim.Volume))
         {
             return null;
+        }
+
+        if (!files.IsSaved(claim.Volume))
+        {
+            return await TryEmptyAsBackupAsync(claim, nodes, stopping);
         }
 
         bool isKept = await HasKeptAsync(claim, WantedDeletion.Last, stopping);
@@ -464,12 +554,30 @@ internal sealed class ClaimRestore(
                 await files.SendAsync(claim, nodes, stopping);
             }
 
+            _rewound.Add(claim);
             return FromBackup(claim.Node, isKept);
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return null; // The report then names this server as the volume's place.
         }
+    }
+
+    /// <summary>Gives a volume that was empty in the backup a folder beside those of its pod's other claims.</summary>
+    /// <returns>Null also in an undo, because the volume may have had files at its deletion.</returns>
+    private async Task<string?> TryEmptyAsBackupAsync(LocalClaim claim, NodeVolumes? elsewhere, CancellationToken stopping)
+    {
+        if (IsUndo || !files.Empty.Contains(claim.Volume))
+        {
+            return null;
+        }
+
+        if (!isDryRun)
+        {
+            await files.MakeEmptyAsync(claim, elsewhere, stopping);
+        }
+
+        return $"empty, as it was in the backup, on {claim.Node}";
     }
 
     /// <param name="isKept">True if the node has kept the volume at another deletion, as after an earlier undo.</param>
@@ -498,7 +606,16 @@ internal sealed class ClaimRestore(
                 await files.RestoreAsync(name, stopping);
             }
 
+            if (LocalClaims.Of(saved) is { } claim)
+            {
+                _rewound.Add(claim);
+            }
+
             note = FromBackup(node, files.IsKept(name, WantedDeletion.Last));
+        }
+        else if (await TryEmptyAsBackupAsync(new LocalClaim("", name, node, IsProvisioned: true), null, stopping) is { } empty)
+        {
+            note = empty;
         }
         else
         {

@@ -66,6 +66,11 @@ internal sealed class ObjectRestore(
         {
             await TryAsync(item, () => LinkOwnersAsync(item, stopping));
         }
+
+        foreach ((string claim, string warning) in await claims.FindMixedAsync(stopping))
+        {
+            report.Note(claim, warning);
+        }
     }
 
     /// <summary>Removes the fields that the cluster sets in each new object.</summary>

@@ -14,7 +14,7 @@ namespace Kapell.Cluster.Volumes;
 /// <param name="Pods">The pods that use them and have not finished.</param>
 internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyList<KubeObject> Pods)
 {
-    /// <summary>The pods that a Deployment, a CronJob or a suspended Job would create for the claims.</summary>
+    /// <summary>The pods that a Deployment, a StatefulSet, a CronJob or a suspended Job would create for the claims.</summary>
     public IReadOnlyList<KubeObject> Planned { get; init; } = [];
 
     public string Namespace => KeyOf(Claims[0].Name).Namespace;
@@ -52,7 +52,7 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
         KubeClient client, LocalClaim first, IEnumerable<LocalClaim> all, CancellationToken stopping)
     {
         IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, KeyOf(first.Name).Namespace, stopping)).Items;
-        List<KubeObject> planned = await ListPlannedAsync(client, KeyOf(first.Name).Namespace, stopping);
+        List<KubeObject> planned = await ListPlannedAsync(client, [first, .. all], stopping);
         for (ClaimGroup group = new([first], []); ;)
         {
             KubeObject[] users = [.. pods.Where(pod => !HasFinished(pod) && group.IsUsedBy(pod))];
@@ -79,8 +79,10 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
     public override string ToString() => string.Join(" and ", Claims.Select(static claim => claim.Name));
 
     /// <summary>Makes a pod of each template, named after its workload, because that may have no pod at present.</summary>
-    private static async Task<List<KubeObject>> ListPlannedAsync(KubeClient client, string space, CancellationToken stopping)
+    /// <param name="claims">The first names the namespace. A StatefulSet gets a pod for each ordinal that has one of them.</param>
+    private static async Task<List<KubeObject>> ListPlannedAsync(KubeClient client, LocalClaim[] claims, CancellationToken stopping)
     {
+        string space = KeyOf(claims[0].Name).Namespace;
         KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
         {
             ["metadata"] = new JsonObject { ["namespace"] = space, ["name"] = $"of {workload.Name}", ["uid"] = workload.Uid },
@@ -89,13 +91,39 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
 
         IReadOnlyList<KubeObject> deployments = (await client.ListAsync(Resources.Deployments, space, stopping)).Items;
         IReadOnlyList<KubeObject> jobs = (await client.ListAsync(Resources.CronJobs, space, stopping)).Items;
+        IReadOnlyList<KubeObject> sets = (await client.ListAsync(Resources.StatefulSets, space, stopping)).Items;
         IEnumerable<KubeObject> suspended =
             (await client.ListAsync(Resources.Jobs, space, stopping)).Items.Where(static job => job.Spec.Bool("suspend"));
         return
         [
             .. deployments.Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
             .. jobs.Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
+            .. sets.SelectMany(set => PodsOf(set, claims)),
         ];
+    }
+
+    private static IEnumerable<KubeObject> PodsOf(KubeObject set, LocalClaim[] claims)
+    {
+        string[] templates = [.. set.Spec.Items("volumeClaimTemplates").Select(static template => template.Get("metadata").Text("name"))];
+        IEnumerable<string> ordinals =
+            from claim in claims
+            let ordinal = claim.Name[(claim.Name.LastIndexOf('-') + 1)..]
+            where templates.Any(template => claim.Name == $"{set.Namespace}/{template}-{set.Name}-{ordinal}")
+            select ordinal;
+        foreach (string ordinal in ordinals.Distinct())
+        {
+            JsonObject spec = JsonNode.Parse(set.Spec.Get("template", "spec").GetRawText())!.AsObject();
+            JsonArray volumes = spec["volumes"] as JsonArray ?? [];
+            foreach (string template in templates)
+            {
+                JsonObject source = new() { ["claimName"] = $"{template}-{set.Name}-{ordinal}" };
+                volumes.Add((JsonNode)new JsonObject { ["name"] = template, ["persistentVolumeClaim"] = source });
+            }
+
+            spec["volumes"] ??= volumes;
+            JsonObject metadata = new() { ["namespace"] = set.Namespace, ["name"] = $"{set.Name}-{ordinal}", ["uid"] = set.Uid };
+            yield return KubeObject.From(new JsonObject { ["metadata"] = metadata, ["spec"] = spec });
+        }
     }
 
     private static IEnumerable<string> EphemeralOf(KubeObject pod) =>

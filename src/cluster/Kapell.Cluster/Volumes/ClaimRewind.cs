@@ -12,7 +12,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Volumes;
 
-/// <summary>Puts the files of a copy into its own claim, or into a new one on the same node.</summary>
+/// <summary>Puts the files of copies into their own claims, or those of one into a new claim on the same node.</summary>
 /// <param name="limit">See <see cref="HeldClaims"/>.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeSpan limit, TimeProvider time, TextWriter output)
@@ -25,16 +25,21 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     /// <inheritdoc cref="VolumeMover.Progress"/>
     public Action<string>? Progress { get; init; }
 
-    /// <summary>Checks that the claim's node can take files, and that its pods would come back.</summary>
-    /// <returns>The claim with its pods, and whether the node then has room to keep the present files.</returns>
+    /// <summary>True if an earlier command has left the claims held, so that some may have their copy's files already.</summary>
+    public bool IsResumed { get; init; }
+
+    /// <summary>Checks that the claims' node can take files, and that their pods would come back.</summary>
+    /// <param name="copies">Claims of one node.</param>
+    /// <returns>The claims with their pods, and whether the node then has room to keep the present files.</returns>
     public async Task<(ClaimGroup Group, bool KeepsFiles)> CheckAsync(
-        LocalClaim claim, SavedCopy copy, bool stopsPods, CancellationToken stopping)
+        IReadOnlyDictionary<LocalClaim, SavedCopy> copies, bool stopsPods, CancellationToken stopping)
     {
+        LocalClaim claim = copies.Keys.First();
         bool keepsFiles;
         try
         {
             VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
-            long bytes = copy.Measure(stopping);
+            long bytes = copies.Values.Sum(copy => copy.Measure(stopping));
             keepsFiles = usage.DiskFree - bytes >= DeletedVolumeSweeper.ReserveOf(usage.DiskBytes);
             if (!CopyRoom.Fits(bytes, usage))
             {
@@ -47,7 +52,8 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
                 $"start or upgrade {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes comes first");
         }
 
-        ClaimGroup group = await ClaimGroup.OfAsync(client, claim, all: [], stopping);
+        ClaimGroup group = new([.. copies.Keys], []);
+        group = group with { Pods = [.. (await group.ListPodsAsync(client, stopping)).Where(static pod => !ClaimGroup.HasFinished(pod))] };
         foreach (KubeObject pod in stopsPods ? group.Pods : [])
         {
             HeldClaims.RefuseIrreplaceable(pod);
@@ -62,19 +68,33 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         return (group, keepsFiles);
     }
 
-    /// <summary>Replaces a claim's files. Its node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>
-    public async Task ReplaceAsync(ClaimGroup group, SavedCopy copy, string scratch, CancellationToken stopping)
+    /// <summary>Replaces the claims' files. Their node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>
+    public async Task ReplaceAsync(
+        ClaimGroup group, IReadOnlyDictionary<LocalClaim, SavedCopy> copies, string scratch, CancellationToken stopping)
     {
         HeldClaims held = new(client, _nodes, group, limit, time);
         try
         {
             await held.HoldAsync(stopping);
-            await FillAsync(group.Claims[0], copy, held.Id, scratch, stopping);
+            await FillAsync(group.Claims[0], copies[group.Claims[0]], held.Id, scratch, stopping);
         }
-        catch
+        catch when (!IsResumed || group.Claims.Count == 1)
         {
             await held.GiveUpAsync();
             throw;
+        }
+
+        // From here on a failure leaves the claims held, because no pod may start on files of two moments.
+        foreach (LocalClaim claim in group.Claims.Skip(1))
+        {
+            try
+            {
+                await FillAsync(claim, copies[claim], held.Id, scratch, stopping);
+            }
+            catch (UpException e)
+            {
+                throw new UpException($"{e.Why}. The pods stay stopped, because {group.Claims[0].Name} has its copy's files", e.NextStep);
+            }
         }
 
         await held.ReleaseAsync(group.Claims[0].Node, CancellationToken.None);

@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Cli.Up;
 using Kapell.Client;
@@ -12,6 +13,7 @@ using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.Testing;
 using Kapell.TestKit;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -117,6 +119,32 @@ public sealed class NodeVolumesTests
         deleted.ObjectOrNew("spec")["volumeName"] = "pvc-lost";
         UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(deleted, None));
         Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [SupportedOSPlatform("linux")]
+    public async Task A_backup_fails_for_a_volume_that_leaves_the_server_before_its_turn()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        LocalClaim claim = await CreateVolumeAsync(server.Client, "one");
+        string folder = Path.Combine(server.Layout.Volumes, claim.Volume);
+        foreach (string volume in (string[])[folder, Path.Combine(server.Layout.Volumes, "pvc-first")])
+        {
+            await File.WriteAllTextAsync(Path.Combine(Directory.CreateDirectory(volume).FullName, "rows"), "row", None);
+        }
+
+        FakeTimeProvider clock = new() { AutoAdvanceAmount = TimeSpan.FromMinutes(1) };
+        VolumeProgress moving = new(clock, _ => FolderTree.Delete(folder));
+        using MemoryStream file = new(capacity: 1 << 16);
+        file.Write(new byte[1024]);
+        using VolumeSections sections = new(file, BackupPhrase.Ensure(server.Layout));
+        VolumeBackup backup = new(sections, server.Layout, moving, TimeProvider.System);
+
+        await backup.WriteAsync((server.Client, "one"), new PartBackup([], sections, server.Layout, moving, TimeProvider.System), None);
+
+        Assert.True(backup.LacksClaims);
+        Assert.Contains("has left this server during the backup", Assert.Single(backup.LeftOut), StringComparison.Ordinal);
     }
 
     private static async Task<LocalClaim> CreateVolumeAsync(KubeClient client, string node) =>
