@@ -41,6 +41,7 @@ public sealed class VolumeMoveTests
 
     private const string Place = "kubectl get pod db-0 -o 'jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}'";
     private const string Folders = "ls /var/lib/kapell/volumes | wc -l";
+    private const string OldestCopy = "kapell volumes -o json | grep -o '\"time\":\"[^\"]*' | cut -d'\"' -f4 | sort | head -1";
     private const string Mark = "kubectl exec db-0 -- cat /rows/mark";
 
     [Fact]
@@ -114,6 +115,11 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kapell backup verify && sleep 2 && date -u +%FT%TZ >/tmp/at && sleep 1");
 
         await server.RunAsync("kubectl scale statefulset db --replicas=0 && kubectl wait --for=delete pod/db-0 --timeout=3m");
+
+        // The claims of a stopped pod are copied together too, with the period of one of them.
+        await server.SaysAsync("default/log-db-0 +node1 +0Mi +1Gi +1m ", "kapell volumes");
+        string stopped = (await server.RunAsync("sleep 1; date -u +%FT%TZ")).Trim();
+        await server.UntilAsync($"[ \"$({OldestCopy})\" \\> {stopped} ]");
         await server.SaysAsync("log-db-0 goes from node1 to server", "kapell volumes move default/rows-db-0 server");
         await server.RunAsync("kubectl delete statefulset,pvc --all && kubectl wait --for=delete pv --all --timeout=3m");
         await server.RunAsync("rm -r $(dirname /var/lib/kapell/volumes/.deleted/*/mark)");
@@ -231,13 +237,12 @@ public sealed class VolumeMoveTests
 
     private static async Task ADeadNodesVolumesComeFromTheirCopyAsync(MachineLab lab, Shell server)
     {
-        const string Copy = "kapell volumes -o json | grep -o '\"time\":\"[^\"]*' | cut -d'\"' -f4 | sort | head -1";
         await server.RunAsync("kubectl exec db-0 -- sh -c 'echo last >/rows/mark'");
         await server.RunAsync("kubectl annotate pvc rows-db-0 kapell.io/backup=soon --overwrite");
         await server.UntilRefusesAsync("kapell.io/backup of the claim default/rows-db-0 is invalid", "kapell status");
         await server.RunAsync("kubectl annotate pvc rows-db-0 kapell.io/backup=1m --overwrite");
         string written = await server.RunAsync("date -u +%FT%TZ");
-        await server.UntilAsync($"[ \"$({Copy})\" \\> {written.Trim()} ]");
+        await server.UntilAsync($"[ \"$({OldestCopy})\" \\> {written.Trim()} ]");
         await server.SaysAsync("default/rows-db-0 +node1 +0Mi +1Gi +1m +\\d+ (s|min) old on server$", "kapell volumes");
 
         await server.SaysAsync("^last$", """

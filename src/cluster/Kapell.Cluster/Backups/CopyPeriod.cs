@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -41,7 +42,8 @@ internal sealed record CopyPeriod(string Text)
             .ToDictionary(static claim => $"{claim.Namespace}/{claim.Name}", static claim => new CopyPeriod(claim.Annotations[Annotation]));
         foreach (string space in periods.Where(static p => p.Value.Every is not null).Select(static p => p.Key.Split('/')[0]).ToHashSet())
         {
-            foreach (KubeObject pod in (await client.ListAsync(Resources.Pods, space, stopping)).Items)
+            ClaimUsers users = await ClaimUsers.ListAsync(client, space, periods.Keys, stopping);
+            foreach (KubeObject pod in users.Pods.Concat(users.Planned))
             {
                 string[] claims = [.. PodReferences.ClaimsOf(pod).Select(claim => $"{space}/{claim}")];
                 IEnumerable<CopyPeriod> own = claims.Where(periods.ContainsKey).Select(claim => periods[claim]);

@@ -5,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
 using Kapell.Component;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -21,6 +22,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
 {
     private readonly HashSet<string> _silentNodes = [];
     private readonly HashSet<string> _apart = []; // the volumes whose group has failed
+    private readonly Dictionary<string, ClaimUsers> _users = []; // by namespace
 
     /// <summary>The rows of the volumes that are dealt with, by name. Their nodes are not filled in.</summary>
     private readonly Dictionary<string, VolumeSection> _saved = [];
@@ -153,23 +155,24 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
                 return Missing;
             }
 
-            if (_saved.ContainsKey(claim.Volume) || (claim.Node == _server && companions.Length == 0))
+            LocalClaim[] whole = found is null ? [claim] : await GroupOfAsync(claim, companions, nodes, stopping);
+            if (_saved.ContainsKey(claim.Volume) || (claim.Node == _server && companions.Length == 0 && whole.Length == 1))
             {
                 return null;
             }
 
-            // In a backup, an empty volume must not hide an earlier copy. A claim with a period needs a snapshot all the same.
-            if (content == VolumeContent.Empty && (sections is not null || found is null))
+            // In a backup, an empty volume must not hide an earlier copy. A claim with a period or a group needs a copy all the same.
+            if (content == VolumeContent.Empty && whole.Length == 1 && (sections is not null || found is null))
             {
                 _saved[claim.Volume] = new VolumeSection(claim.Volume, null) { Offset = VolumeSection.Empty };
                 return null;
             }
 
-            LocalClaim[] group = [.. _claims.Where(c => c.Node == claim.Node && companions.Contains(c.Volume)).Prepend(claim)
-                .DistinctBy(static c => c.Volume).ExceptBy(_saved.Keys, static c => c.Volume)];
-            if (_apart.Contains(claim.Volume) || !await TryCopyTogetherAsync(group, nodes, stopping))
+            LocalClaim[] group = [.. whole.ExceptBy(_saved.Keys, static c => c.Volume)];
+            string? whyMixed = await WhyMixedAsync(whole, stopping);
+            if (_apart.Contains(claim.Volume) || !await TryCopyTogetherAsync(group, whyMixed, nodes, stopping))
             {
-                await CopyAsync([claim], nodes, stopping);
+                await CopyAsync([claim], "the copy together with its pod's other claims has failed", nodes, stopping);
             }
 
             return null;
@@ -185,12 +188,55 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
     }
 
+    /// <summary>Returns a claim, and then those of its node that a pod uses with it, now or at its next start.</summary>
+    /// <param name="mounted">The volumes that the kubelet names.</param>
+    private async Task<LocalClaim[]> GroupOfAsync(LocalClaim claim, string[] mounted, NodeVolumes nodes, CancellationToken stopping)
+    {
+        string space = ClaimGroup.KeyOf(claim.Name).Namespace;
+        if (!_users.TryGetValue(space, out ClaimUsers? users))
+        {
+            _users[space] = users = await ClaimUsers.ListAsync(_client!, space, _claims.Select(static c => c.Name), stopping);
+        }
+
+        LocalClaim[] near = Array.FindAll(_claims, other => other.Node == claim.Node);
+        List<LocalClaim> group = [.. near.Where(other => mounted.Contains(other.Volume)).Prepend(claim).Distinct()];
+        foreach (LocalClaim other in ClaimGroup.Of(claim, near, users).Claims.Except(group).ToArray())
+        {
+            if (await nodes.FindCompanionsAsync(other, stopping) is { Content: not VolumeContent.Missing })
+            {
+                group.Add(other);
+            }
+        }
+
+        return [.. group];
+    }
+
+    /// <returns>Null if the files that a group has now fit each other, and its copy has them all.</returns>
+    private async Task<string?> WhyMixedAsync(LocalClaim[] group, CancellationToken stopping)
+    {
+        if (group.Any(claim => _saved.ContainsKey(claim.Volume)))
+        {
+            return "a new pod uses it with a claim that was copied before";
+        }
+
+        foreach (LocalClaim claim in group.Length > 1 ? group : [])
+        {
+            if (await _client!.FindAsync(Resources.PersistentVolumes, new ObjectKey("", claim.Volume), stopping) is { } volume
+                && VolumeHold.Of(volume) is not null)
+            {
+                return "a restore or a move of its pod's claims has not finished";
+            }
+        }
+
+        return null;
+    }
+
     /// <returns>False if each claim must be copied alone, so that one that fails does not cost the others.</returns>
-    private async Task<bool> TryCopyTogetherAsync(LocalClaim[] group, NodeVolumes nodes, CancellationToken stopping)
+    private async Task<bool> TryCopyTogetherAsync(LocalClaim[] group, string? whyMixed, NodeVolumes nodes, CancellationToken stopping)
     {
         try
         {
-            await CopyAsync(group, nodes, stopping);
+            await CopyAsync(group, whyMixed, nodes, stopping);
             return true;
         }
         catch (Exception e) when (group.Length > 1 && (TreeArchive.IsFault(e) || e is HttpRequestException))
@@ -200,10 +246,10 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
     }
 
-    private async Task CopyAsync(LocalClaim[] group, NodeVolumes nodes, CancellationToken stopping)
+    private async Task CopyAsync(LocalClaim[] group, string? whyMixed, NodeVolumes nodes, CancellationToken stopping)
     {
         string[] volumes = [.. group.Select(static claim => claim.Volume)];
-        TreeEntry[] ending = _apart.Contains(volumes[0]) ? [new Unfrozen("the copy together with its pod's other claims has failed")] : [];
+        TreeEntry[] ending = whyMixed is null ? [] : [new Unfrozen(whyMixed)];
         using SnapshotWriter? copy = Repository?.BeginCopy(volumes);
         await nodes.CopyAsync(group, copy?.Known ?? [], mayFillDisk: copy is not null || group[0].Node == _server,
             entries => Store(volumes, group[0].Node, copy, entries.Concat(ending), stopping), stopping);

@@ -62,8 +62,8 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     public string OfferNewer(string claim, DateTimeOffset now) => Newer is null ? ""
         : $". There is also a copy of {Newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that";
 
-    /// <summary>The snapshots of one pause are written one after the other, and the shortest period is a minute.</summary>
-    private bool IsBeside(SavedCopy other) =>
+    /// <summary>True for copies that were made together. Their snapshots are written one after the other.</summary>
+    public bool IsBeside(SavedCopy other) =>
         Backup == other.Backup && (Backup is not null || (Time - other.Time).Duration() < TimeSpan.FromSeconds(10));
 }
 

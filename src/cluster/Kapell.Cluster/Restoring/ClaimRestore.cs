@@ -107,7 +107,8 @@ internal sealed class ClaimRestore(
         foreach (LocalClaim claim in _rewound)
         {
             List<string> newer = [];
-            foreach (KubeObject other in await _groups.SavedCompanionsAsync(claim, stopping))
+            KubeObject[] companions = await _groups.CompanionsAsync(claim, stopping);
+            foreach (KubeObject other in companions.Where(other => files.IsSaved(other.Name)))
             {
                 if (!_rewound.Exists(rewound => rewound.Volume == other.Name) && await ExistsAsync(other, stopping))
                 {
@@ -117,8 +118,11 @@ internal sealed class ClaimRestore(
 
             if (newer.Count > 0)
             {
+                IEnumerable<string> copied = companions.Where(other => files.IsSaved(other.Name) || files.Empty.Contains(other.Name))
+                    .Select(static other => LocalClaims.Of(other)!.Name);
                 mixed.Add((claim.Name, $"warning: its pod also uses {string.Join(" and ", newer)}, whose files may be newer. If they must "
-                    + $"fit together, as a database and its log: kapell volumes restore {claim.Name} {string.Join(' ', newer)} --at TIME"));
+                    + $"fit together, as a database and its log: kapell volumes restore {claim.Name} "
+                    + $"{string.Join(' ', copied)} --at TIME"));
             }
         }
 
@@ -401,15 +405,27 @@ internal sealed class ClaimRestore(
         return KubeObject.From(moved);
     }
 
-    /// <summary>Returns another node on which a claim of the same pod exists, unless this claim's own node has its files.</summary>
+    /// <summary>Returns another node that has a claim of the same pod, unless this claim's own node has its files.</summary>
     private async Task<string?> FindCompanionsNodeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
     {
         foreach (KubeObject saved in files.IsShared ? [] : await _groups.CompanionsAsync(claim, stopping))
         {
-            if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, saved.Key, stopping) is { IsDeleting: false } volume
-                && LocalClaims.Of(volume) is { } other && other.Node != claim.Node)
+            string? place = null;
+            if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, saved.Key, stopping) is { IsDeleting: false } volume)
             {
-                return await IsAtHomeAsync(claim, wanted, stopping) ? null : other.Node;
+                place = LocalClaims.Of(volume)?.Node;
+            }
+            else if (!files.IsSaved(saved.Name))
+            {
+                // Such a claim can only come back where its files are kept.
+                WantedDeletion kept = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
+                KubeList all = await live.ListAsync(Resources.Nodes, "", stopping);
+                place = await FindKeeperAsync(all.Items, LocalClaims.Of(saved)!, kept, stopping);
+            }
+
+            if (place is not null && place != claim.Node)
+            {
+                return await IsAtHomeAsync(claim, wanted, stopping) ? null : place;
             }
         }
 

@@ -1,5 +1,5 @@
 using Kapell.Client;
-using Kapell.Cluster.Volumes;
+using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 

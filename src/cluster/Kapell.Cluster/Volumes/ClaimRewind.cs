@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;

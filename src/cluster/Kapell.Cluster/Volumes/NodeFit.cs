@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Nodes;
 using Kapell.Core.Pods;
 using Kapell.Machinery;

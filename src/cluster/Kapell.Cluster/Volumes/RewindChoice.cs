@@ -1,5 +1,6 @@
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
 
 namespace Kapell.Cluster.Volumes;

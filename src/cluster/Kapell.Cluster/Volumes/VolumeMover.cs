@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Kubelet.LocalPath;
@@ -38,7 +39,18 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
                 + copy.OfferNewer(claim.Name, now),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
-            $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")));
+            $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
+        .Concat(WarnOfMix());
+
+    private IEnumerable<string> WarnOfMix()
+    {
+        LocalClaim[] saved = [.. Copies.Keys.Where(claim => Copies[claim] != SavedCopy.Empty && Copies[claim] != SavedCopy.Restored)];
+        if (saved.Any(claim => !Copies[claim].IsBeside(Copies[saved[0]])))
+        {
+            yield return VisibleText.Line("warning: these copies are of different moments. If they must fit together, as a database and "
+                + $"its log, run afterwards: kapell volumes restore {string.Join(' ', saved.Select(static claim => claim.Name))}");
+        }
+    }
 }
 
 /// <summary>Moves local-path volumes to other nodes: from their node if it lives, else from this server's newest copy.</summary>

@@ -56,7 +56,7 @@ internal sealed class CopyEndpoint(string root, PodFreezer freezer, TimeProvider
     {
         using MomentCopy copy = new(root, volumes, time)
         {
-            Pause = freezer.CompanionsOf(volumes[0]) is [] ? null : meanwhile => freezer.Pause(volumes, meanwhile),
+            Pause = volumes.All(volume => freezer.CompanionsOf(volume) is []) ? null : meanwhile => freezer.Pause(volumes, meanwhile),
             Room = Room(),
         };
         BinaryReader known = new(new BufferedStream(context.Request.Body));

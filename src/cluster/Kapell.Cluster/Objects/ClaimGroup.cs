@@ -1,20 +1,17 @@
-using System.Text.Json;
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Core.Pods;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 
-namespace Kapell.Cluster.Volumes;
+namespace Kapell.Cluster.Objects;
 
 /// <summary>Local claims that must be on one node, because pods use them together.</summary>
 /// <param name="Pods">The pods that use them and have not finished.</param>
 internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyList<KubeObject> Pods)
 {
-    /// <summary>The pods that a Deployment, a StatefulSet, a CronJob or a suspended Job would create for the claims.</summary>
+    /// <summary>Those of <see cref="ClaimUsers.Planned"/> that use the claims.</summary>
     public IReadOnlyList<KubeObject> Planned { get; init; } = [];
 
     public string Namespace => KeyOf(Claims[0].Name).Namespace;
@@ -51,8 +48,14 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
     public static async Task<ClaimGroup> OfAsync(
         KubeClient client, LocalClaim first, IEnumerable<LocalClaim> all, CancellationToken stopping)
     {
-        IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, KeyOf(first.Name).Namespace, stopping)).Items;
-        List<KubeObject> planned = await ListPlannedAsync(client, [first, .. all], stopping);
+        IEnumerable<string> names = all.Append(first).Select(static claim => claim.Name);
+        return Of(first, all, await ClaimUsers.ListAsync(client, KeyOf(first.Name).Namespace, names, stopping));
+    }
+
+    /// <inheritdoc cref="OfAsync"/>
+    public static ClaimGroup Of(LocalClaim first, IEnumerable<LocalClaim> all, ClaimUsers candidates)
+    {
+        (IReadOnlyList<KubeObject> pods, IReadOnlyList<KubeObject> planned) = candidates;
         for (ClaimGroup group = new([first], []); ;)
         {
             KubeObject[] users = [.. pods.Where(pod => !HasFinished(pod) && group.IsUsedBy(pod))];
@@ -77,54 +80,6 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
         [.. (await client.ListAsync(Resources.Pods, Namespace, stopping)).Items.Where(IsUsedBy)];
 
     public override string ToString() => string.Join(" and ", Claims.Select(static claim => claim.Name));
-
-    /// <summary>Makes a pod of each template, named after its workload, because that may have no pod at present.</summary>
-    /// <param name="claims">The first names the namespace. A StatefulSet gets a pod for each ordinal that has one of them.</param>
-    private static async Task<List<KubeObject>> ListPlannedAsync(KubeClient client, LocalClaim[] claims, CancellationToken stopping)
-    {
-        string space = KeyOf(claims[0].Name).Namespace;
-        KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
-        {
-            ["metadata"] = new JsonObject { ["namespace"] = space, ["name"] = $"of {workload.Name}", ["uid"] = workload.Uid },
-            ["spec"] = JsonObject.Create(template.Get("spec")),
-        });
-
-        IReadOnlyList<KubeObject> deployments = (await client.ListAsync(Resources.Deployments, space, stopping)).Items;
-        IReadOnlyList<KubeObject> jobs = (await client.ListAsync(Resources.CronJobs, space, stopping)).Items;
-        IReadOnlyList<KubeObject> sets = (await client.ListAsync(Resources.StatefulSets, space, stopping)).Items;
-        IEnumerable<KubeObject> suspended =
-            (await client.ListAsync(Resources.Jobs, space, stopping)).Items.Where(static job => job.Spec.Bool("suspend"));
-        return
-        [
-            .. deployments.Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
-            .. jobs.Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
-            .. sets.SelectMany(set => PodsOf(set, claims)),
-        ];
-    }
-
-    private static IEnumerable<KubeObject> PodsOf(KubeObject set, LocalClaim[] claims)
-    {
-        string[] templates = [.. set.Spec.Items("volumeClaimTemplates").Select(static template => template.Get("metadata").Text("name"))];
-        IEnumerable<string> ordinals =
-            from claim in claims
-            let ordinal = claim.Name[(claim.Name.LastIndexOf('-') + 1)..]
-            where templates.Any(template => claim.Name == $"{set.Namespace}/{template}-{set.Name}-{ordinal}")
-            select ordinal;
-        foreach (string ordinal in ordinals.Distinct())
-        {
-            JsonObject spec = JsonNode.Parse(set.Spec.Get("template", "spec").GetRawText())!.AsObject();
-            JsonArray volumes = spec["volumes"] as JsonArray ?? [];
-            foreach (string template in templates)
-            {
-                JsonObject source = new() { ["claimName"] = $"{template}-{set.Name}-{ordinal}" };
-                volumes.Add((JsonNode)new JsonObject { ["name"] = template, ["persistentVolumeClaim"] = source });
-            }
-
-            spec["volumes"] ??= volumes;
-            JsonObject metadata = new() { ["namespace"] = set.Namespace, ["name"] = $"{set.Name}-{ordinal}", ["uid"] = set.Uid };
-            yield return KubeObject.From(new JsonObject { ["metadata"] = metadata, ["spec"] = spec });
-        }
-    }
 
     private static IEnumerable<string> EphemeralOf(KubeObject pod) =>
         pod.Spec.Items("volumes").Where(static v => v.Has("ephemeral")).Select(v => $"{pod.Namespace}/{pod.Name}-{v.Text("name")}");

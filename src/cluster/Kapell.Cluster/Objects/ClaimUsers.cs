@@ -1,0 +1,66 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Objects;
+
+/// <summary>The pods of a namespace, and those that its workloads would create. A stopped pod's claims still belong together.</summary>
+/// <param name="Planned">The pods of Deployments, StatefulSets, CronJobs and suspended Jobs, whether they exist or not.</param>
+internal sealed record ClaimUsers(IReadOnlyList<KubeObject> Pods, IReadOnlyList<KubeObject> Planned)
+{
+    /// <param name="claims">Claims as NAMESPACE/NAME. A StatefulSet gets a pod for each ordinal that has one of them.</param>
+    public static async Task<ClaimUsers> ListAsync(KubeClient client, string space, IEnumerable<string> claims, CancellationToken stopping)
+    {
+        string[] own = [.. claims.Where(claim => claim.StartsWith(space + "/", StringComparison.Ordinal))];
+        IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, space, stopping)).Items;
+        return new ClaimUsers(pods, await ListPlannedAsync(client, space, own, stopping));
+    }
+
+    /// <summary>Makes a pod of each template, named after its workload, because that may have no pod at present.</summary>
+    private static async Task<List<KubeObject>> ListPlannedAsync(
+        KubeClient client, string space, string[] claims, CancellationToken stopping)
+    {
+        KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
+        {
+            ["metadata"] = new JsonObject { ["namespace"] = space, ["name"] = $"of {workload.Name}", ["uid"] = workload.Uid },
+            ["spec"] = JsonObject.Create(template.Get("spec")),
+        });
+
+        IReadOnlyList<KubeObject> deployments = (await client.ListAsync(Resources.Deployments, space, stopping)).Items;
+        IReadOnlyList<KubeObject> jobs = (await client.ListAsync(Resources.CronJobs, space, stopping)).Items;
+        IReadOnlyList<KubeObject> sets = (await client.ListAsync(Resources.StatefulSets, space, stopping)).Items;
+        IEnumerable<KubeObject> suspended =
+            (await client.ListAsync(Resources.Jobs, space, stopping)).Items.Where(static job => job.Spec.Bool("suspend"));
+        return
+        [
+            .. deployments.Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
+            .. jobs.Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
+            .. sets.SelectMany(set => PodsOf(set, claims)),
+        ];
+    }
+
+    private static IEnumerable<KubeObject> PodsOf(KubeObject set, string[] claims)
+    {
+        string[] templates = [.. set.Spec.Items("volumeClaimTemplates").Select(static template => template.Get("metadata").Text("name"))];
+        IEnumerable<string> ordinals =
+            from claim in claims
+            let ordinal = claim[(claim.LastIndexOf('-') + 1)..]
+            where templates.Any(template => claim == $"{set.Namespace}/{template}-{set.Name}-{ordinal}")
+            select ordinal;
+        foreach (string ordinal in ordinals.Distinct())
+        {
+            JsonObject spec = JsonNode.Parse(set.Spec.Get("template", "spec").GetRawText())!.AsObject();
+            JsonArray volumes = spec["volumes"] as JsonArray ?? [];
+            foreach (string template in templates)
+            {
+                JsonObject source = new() { ["claimName"] = $"{template}-{set.Name}-{ordinal}" };
+                volumes.Add((JsonNode)new JsonObject { ["name"] = template, ["persistentVolumeClaim"] = source });
+            }
+
+            spec["volumes"] ??= volumes;
+            JsonObject metadata = new() { ["namespace"] = set.Namespace, ["name"] = $"{set.Name}-{ordinal}", ["uid"] = set.Uid };
+            yield return KubeObject.From(new JsonObject { ["metadata"] = metadata, ["spec"] = spec });
+        }
+    }
+}
