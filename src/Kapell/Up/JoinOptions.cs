@@ -49,8 +49,19 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
 
         // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
         // changed.
-        StartSettings settings = StartSettings.Resolve(typed, new UpFlags().All, Passing, layout => new JoinedFile(layout).ReadFlags()
-            .Where(f => request is null || f.Key == NodeName).Select(f => new SettingValue(f.Key, f.Value, layout.JoinedFile)));
+        IEnumerable<SettingValue> Saved(ClusterLayout layout)
+        {
+            KeptFlags ofServer = new(layout);
+            if (!File.Exists(layout.JoinedFile) && ofServer.Read().GetValueOrDefault(NodeName) is { } name)
+            {
+                return [new SettingValue(NodeName, name, ofServer.Path)];
+            }
+
+            return new JoinedFile(layout).ReadFlags()
+                .Where(f => request is null || f.Key == NodeName).Select(f => new SettingValue(f.Key, f.Value, layout.JoinedFile));
+        }
+
+        StartSettings settings = StartSettings.Resolve(typed, new UpFlags().All, Passing, Saved);
         // Every user can read these.
         settings = settings with { Values = [.. settings.Values.Where(static s => !OfInvitation.Contains(s.Name))] };
         (SettingFlags all, NodeFlags node) = Declare();

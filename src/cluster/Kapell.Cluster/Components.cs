@@ -39,9 +39,9 @@ internal static class Components
 
     public static ComponentMain Hosting { get; } = Kapell.Hosting.HostingCommand.RunAsync;
 
-    public static ComponentMain Consul(bool awaitsPeers, Action<string>? rivalSeen) => (args, time, seed, logs, output, stopping) =>
-        Kapell.Consul.Hosting.ConsulCommand.RunInClusterAsync(
-            args, new() { AwaitsPeers = awaitsPeers, RivalSeen = rivalSeen }, time, seed, logs, output, stopping);
+    public static ComponentMain Consul(bool awaitsPeers, Action<string>? rivalSeen, Action<bool, string?>? quorumSeen) =>
+        (args, time, seed, logs, output, stopping) => Kapell.Consul.Hosting.ConsulCommand.RunInClusterAsync(args,
+            new() { AwaitsPeers = awaitsPeers, RivalSeen = rivalSeen, QuorumSeen = quorumSeen }, time, seed, logs, output, stopping);
 
     /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
     public static ComponentMain? Find(string name) => name switch

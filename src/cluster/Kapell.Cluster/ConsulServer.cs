@@ -24,6 +24,8 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
     private volatile UpException? _fault;
     private volatile string? _refill;
     private volatile Rival? _rival;
+    private volatile bool _lacksMajority;
+    private volatile string? _newerBackupOn;
     private long _wellAt = clock.GetTimestamp();
 
     private string Damaged => Path.GetFileName(layout.Consul) + ".damaged-*";
@@ -46,7 +48,8 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             }
 
             using StringWriter said = new();
-            ComponentMain main = Components.Consul(awaitsPeers: IsSetAside, name => _rival = new Rival(name, clock.GetTimestamp()));
+            ComponentMain main = Components.Consul(awaitsPeers: IsSetAside, name => _rival = new Rival(name, clock.GetTimestamp()),
+                (lacksMajority, newer) => (_lacksMajority, _newerBackupOn) = (lacksMajority, newer));
             Task<int> agent = main(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
             {
@@ -80,7 +83,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
     }
 
     /// <exception cref="UpException">The agent does not stay up, has no store or no leader, or the data centre is split.</exception>
-    public async Task CheckAsync()
+    public void Check()
     {
         if (_fault is { } fault)
         {
@@ -91,12 +94,12 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         {
             throw new UpException(VisibleText.Line($"Consul is split: this server and {rival.Name} have each founded a data centre"),
                 "choose the side to keep; consul kv export saves the other's keys. On all servers of the other side: kapell down "
-                    + $"--keep-containers, and mv {ShellText.Quote(layout.Consul)} to consul.damaged-split. Then kapell up on each");
+                    + $"--force --keep-containers && {SetAside}. Then kapell up on each");
         }
 
         // An agent whose store is gone waits for other servers, and never founds a second data centre.
         bool hasStore = Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul));
-        if (!Directory.Exists(layout.Consul) || (hasStore && !(await ConsulStatus.AskAsync(layout, Pause)).LacksMajority))
+        if (!Directory.Exists(layout.Consul) || (hasStore && !_lacksMajority))
         {
             _wellAt = clock.GetTimestamp();
         }
@@ -106,21 +109,27 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
             return;
         }
 
+        if (hasStore && _newerBackupOn is { } newer)
+        {
+            throw new UpException(VisibleText.Line($"Consul has no leader, and {newer} waits with a backup that is newer than this store"),
+                $"to take that backup: kapell down --force --keep-containers && {SetAside} && kapell up --detach");
+        }
+
         if (hasStore)
         {
             throw new UpException("Consul has no leader, because most of its servers do not take part",
-                $"start them. If they are lost or damaged for good: {GoOnAlone()}");
+                $"start them. If they are lost or damaged for good, this gives up the writes that only they had: {GoOnAlone()}");
         }
 
         const string Waits = "Consul has no store, and waits to join other Consul servers";
         if (!new SavedState(layout.Consul).Exists && (Backups().Any() || !IsSetAside))
         {
             throw new UpException(Waits,
-                $"start them. If there are none: kapell down --keep-containers, {SetAside}, and kapell up; {Refill()}");
+                $"start them. If there are none: kapell down --force --keep-containers, {SetAside}, and kapell up; {Refill()}");
         }
 
         throw new UpException($"{Waits}; {Refill()}",
-            $"start them. If none with a store is left, on the server with the newest state: {GoOnAlone()}");
+            $"start them, and see kapell status on one that has a store. If none has, on the one with the newest state: {GoOnAlone()}");
     }
 
     /// <summary>The commands by which a person gives up all other Consul servers.</summary>

@@ -1,6 +1,4 @@
 using System.Net;
-using System.Text.Json.Nodes;
-using System.Text.Json.Serialization;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Settings;
@@ -12,10 +10,6 @@ namespace Kapell.Cluster;
 /// <param name="Fault">Why no leader is known; null if one is.</param>
 internal sealed record ConsulStatus(string? Address, string? Fault)
 {
-    /// <summary>True if the server has peers, and no leader.</summary>
-    [JsonIgnore]
-    public bool LacksMajority { get; init; }
-
     public static async Task<ConsulStatus> AskAsync(ClusterLayout layout, TimeSpan limit)
     {
         string? address = null;
@@ -30,13 +24,7 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
             address = $"http://{(isAny ? new IPEndPoint(IPAddress.Loopback, listener.Port) : listener)}";
             using HttpClient http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false }) { Timeout = limit };
             string leader = await http.GetStringAsync(new Uri(address + "/v1/status/leader")); // needs no ACL token
-            if (leader.Trim() != "\"\"")
-            {
-                return new(address, null);
-            }
-
-            string peers = await http.GetStringAsync(new Uri(address + "/v1/status/peers"));
-            return new(address, "it has no leader") { LacksMajority = JsonNode.Parse(peers) is JsonArray { Count: > 1 } };
+            return new(address, leader.Trim() == "\"\"" ? "it has no leader" : null);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {

@@ -46,10 +46,15 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, C
                 "copy it from a server, and run the same command again");
         }
 
-        // A server that joins again keeps its settings, such as its Consul and its folder of volumes. The join decides name and address.
-        Dictionary<string, string> kept = flags
-            .UnionBy(state.OwnFlagsIn(layout).Where(static flag => flag.Key is not ("node-name" or "node-ip")), static flag => flag.Key)
-            .ToDictionary();
+        // A server that joins again keeps its settings, such as its Consul and its folder of volumes. Its address may be new.
+        Dictionary<string, string> former = state.OwnFlagsIn(layout);
+        former.Remove("node-ip");
+        if (former.GetValueOrDefault("bind-address") is not (null or "" or "0.0.0.0" or "::"))
+        {
+            former["bind-address"] = own.Split(',')[0];
+        }
+
+        Dictionary<string, string> kept = flags.UnionBy(former, static flag => flag.Key).ToDictionary();
         if (own != DualStack.Map(own, static a => HostFacts.NodeAddress("", isIpv6: DualStack.HasIpv6(a))))
         {
             kept["node-ip"] = own; // multi-homed: only this address reaches the other servers

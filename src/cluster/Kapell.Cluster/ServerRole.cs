@@ -104,7 +104,7 @@ internal sealed class ServerRole : MachineRole
 
             if (Options.Consul)
             {
-                yield return new("consul", "ConsulDamaged", Period, _ => _consul.CheckAsync());
+                yield return new("consul", "ConsulDamaged", Period, stopping => Task.Run(_consul.Check, stopping));
             }
 
             if (_manifests is not null)

@@ -34,6 +34,7 @@ public sealed class ConsulDamageTests
         await intact.UntilAsync("kapell consul kv put key saved");
         await Task.WhenAll(damaged.Select(static server => server.UntilAsync("with Consul's state", "kapell backup save")));
         await intact.RunAsync("kapell consul kv put key later");
+        await intact.UntilAsync("^later$", "kapell consul kv get -stale key");
 
         // The two must not found a data centre from their backups while the third is only switched off.
         await Task.WhenAll(all.Select(static server => server.RunAsync(Stop)));

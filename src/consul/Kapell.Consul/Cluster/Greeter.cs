@@ -16,6 +16,7 @@ internal sealed class Greeter(
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3), JoinTimeout = TimeSpan.FromSeconds(15);
     private readonly RepeatedFault _fault = new(log, "joining");
+    private readonly ConcurrentDictionary<string, bool> _rivals = []; // by endpoint
     private readonly AgentFinder _finder = new(instances, time, log);
 
     /// <summary>The endpoints that <c>retry_join</c> names, or that its providers have found.</summary>
@@ -70,6 +71,10 @@ internal sealed class Greeter(
     }
 
     public string PeerUrl(Member server) => $"{link.Tls.StoreSchemes[0]}://{server.StoreEndpoint}";
+
+    /// <summary>The endpoints of the known servers, without those that have founded another data centre.</summary>
+    public string[] ServerEndpoints() =>
+        [.. identity.Current.Servers.Select(static server => server.Endpoint).Where(endpoint => !_rivals.ContainsKey(endpoint))];
 
     /// <summary>Answers another agent's greeting.</summary>
     public Reply Answer(Call call)
@@ -129,6 +134,7 @@ internal sealed class Greeter(
 
             // The decision is made under the file's lock: a server that greets this one now is either known here, or is told of the plan.
             identity.Update(now => (given ?? Found(now, answers)) is { } plan ? now with { Plan = plan, MayFound = false } : now);
+            FoundsAlone = false;
             if (isFirst && identity.Current.Plan is null)
             {
                 Log.Notice(log, identity.Current switch
@@ -227,7 +233,12 @@ internal sealed class Greeter(
         Hello own = Own;
         if (isServer && AreRivals(own, other))
         {
+            _rivals[other.Self.Endpoint] = true;
             RivalSeen?.Invoke(other.Self.Name);
+        }
+        else if (isServer)
+        {
+            _rivals.TryRemove(other.Self.Endpoint, out _);
         }
 
         if (Conflict(own, other, isServer) is { } conflict)

@@ -67,8 +67,7 @@ internal sealed class Agent : IAsyncDisposable
             RivalSeen = world.Cluster?.RivalSeen,
         };
         _server = settings.IsServer ? new Server(settings, identity, _greeter, _link, waiters, world) : null;
-        ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint),
-            _server is null ? null : _server.HandleAsync, _link, time);
+        ServerPool servers = new(_greeter.ServerEndpoints, _server is null ? null : _server.HandleAsync, _link, time);
         _local = new LocalState(world.Folder, settings.Node, time) { Settings = settings.Checks };
         Configure(settings.Registrations);
         ConsulRegistrations.Import(world.Folder, _local, world.Logs.Unfiltered);

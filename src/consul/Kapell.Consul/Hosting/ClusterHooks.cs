@@ -11,4 +11,10 @@ internal sealed record ClusterHooks
 
     /// <summary>Gets the name of a server that has founded another data centre, at each greeting.</summary>
     public Action<string>? RivalSeen { get; init; }
+
+    /// <summary>
+    /// Is told every few seconds whether this server has peers and no leader, and which of them waits with a backup that is newer than
+    /// this server's state, if any.
+    /// </summary>
+    public Action<bool, string?>? QuorumSeen { get; init; }
 }

@@ -26,8 +26,14 @@ internal sealed class PeersFile
         (_identity, _greeter, _world) = (identity, greeter, world);
         _path = Path.Combine(Directory.CreateDirectory(Path.Combine(world.Folder, "raft")).FullName, "peers.json");
         _listed = File.Exists(_path) ? Read(_path) : null;
-        greeter.FoundsAlone = _listed is [_] && world.Cluster is not null && identity.Current.MayFound;
-        if (_listed is not null && !identity.Current.HasStore && !greeter.FoundsAlone && !IsFounding(identity.Current, world))
+        if (_listed is [var only] && only.Is(identity.Self) && world.Cluster is not null && identity.Current.MayFound)
+        {
+            // A person's word counts for this start only. Later, a server with a store may merely be rebooting.
+            greeter.FoundsAlone = true;
+            Delete();
+        }
+
+        if (_listed is not null && !identity.Current.HasStore)
         {
             throw new InvalidDataException($"{_path}: this server has no data to recover; list only servers that have");
         }
@@ -87,9 +93,6 @@ internal sealed class PeersFile
             (_listed, IsChosen) = (null, false);
         }
     }
-
-    /// <summary>True if a server of a cluster has ended between its plan and its member's first start.</summary>
-    private static bool IsFounding(Identity now, Surroundings world) => world.Cluster is not null && now.Plan is { IsFounder: true };
 
     private static Survivor[] Read(string path)
     {

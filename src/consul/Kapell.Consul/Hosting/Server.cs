@@ -24,7 +24,7 @@ internal sealed class Server : IDisposable
 {
     private const int RecallsMax = 32;
     private static readonly TimeSpan RecallInterval = TimeSpan.FromSeconds(5), StatePoll = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan RivalsInterval = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(10);
     private readonly AgentSettings _settings;
     private readonly IdentityFile _identity;
     private readonly Greeter _greeter;
@@ -93,7 +93,7 @@ internal sealed class Server : IDisposable
             ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
 
     public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([KeepStoreAsync, Federation.RunAsync, ServeBackupsAsync,
-        FindRivalsAsync,
+        ReportToClusterAsync,
         _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync],
         stopping);
 
@@ -124,12 +124,17 @@ internal sealed class Server : IDisposable
         : Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, stopping);
 
     /// <summary>Servers that each have a leader would not greet each other again, and their cluster's status must name a split.</summary>
-    private async Task FindRivalsAsync(CancellationToken stopping)
+    private async Task ReportToClusterAsync(CancellationToken stopping)
     {
         while (true)
         {
-            await Task.Delay(_world.Cluster is null ? Timeout.InfiniteTimeSpan : RivalsInterval, _world.Time, stopping);
-            await _greeter.GreetAllAsync([], stopping);
+            await Task.Delay(_world.Cluster is null ? Timeout.InfiniteTimeSpan : ReportInterval, _world.Time, stopping);
+            Hello[] answers = await _greeter.GreetAllAsync([], stopping);
+            Replica? replica = Api.Replica;
+            bool hasPeers = _identity.Current.Servers.Any(server => server.ID != _identity.Self.ID);
+            ulong own = replica?.Holder.Current?.State.Index ?? ulong.MaxValue;
+            Hello? newer = answers.Where(a => a.StoreId.Length == 0 && a.SavedIndex > own).MaxBy(static a => a.SavedIndex);
+            _world.Cluster?.QuorumSeen?.Invoke(hasPeers && replica is { KnowsLeader: false }, newer?.Self.Name);
         }
     }
 

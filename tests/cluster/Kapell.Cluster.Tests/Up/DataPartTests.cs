@@ -210,7 +210,7 @@ public sealed class DataPartTests : IAsyncLifetime
             string[] args = ["agent", "-server", "-bootstrap", "-node=original", "-bind=127.0.0.1", $"-data-dir={layout.Consul}",
                 $"-config-dir={Directory.CreateDirectory(layout.ConfFile("consul.d"))}", $"-http-port={port}", "-dns-port=-1",
                 $"-server-port={Ports.Next()}", $"-serf-lan-port={AgentPort}", "-serf-wan-port=-1", .. flags];
-            _running = Components.Consul(awaitsPeers: false, rivalSeen: null)(
+            _running = Components.Consul(awaitsPeers: false, rivalSeen: null, quorumSeen: null)(
                 args, TimeProvider.System, 1, NullLoggerFactory.Instance, _said, _stopping.Token);
         }
 

@@ -14,6 +14,19 @@ public sealed class JoinOptionsTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
+    public void A_former_server_joins_under_the_name_that_its_volumes_are_tied_to()
+    {
+        ClusterLayout layout = new(_folder.FullName);
+        Directory.CreateDirectory(layout.Conf);
+        new KeptFlags(layout).Write(new Dictionary<string, string> { ["node-name"] = "three", ["consul"] = "true" });
+
+        JoinOptions again = Parse("https://192.0.2.10:6443", "--token", "abcdef.0123456789abcdef", "--control-plane", "--ca-hash",
+            "sha256:" + new string('0', 64));
+
+        Assert.Equal("three", again.Cluster.NodeName);
+    }
+
+    [Fact]
     public void A_start_without_an_invitation_reuses_the_previous_flags()
     {
         JoinOptions first = Parse("https://192.0.2.10:6443", "--token", "abcdef.0123456789abcdef", "--node-name=two", "--offline",
