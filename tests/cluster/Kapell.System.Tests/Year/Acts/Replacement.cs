@@ -15,9 +15,11 @@ internal sealed class Replacement(string machine, bool isServer, bool isInterrup
 
     public override Task RunAsync(YearCluster cluster, Func<Task> meanwhile) => base.RunAsync(cluster, () =>
     {
+        cluster[machine].IsGivenUp = true;
         cluster.Chores.Add(async () =>
         {
             await cluster.Lab.LabAsync("kill", machine);
+            cluster[machine].IsGivenUp = false;
             await cluster.ReplaceAsync(cluster[machine]);
         });
         return meanwhile();

@@ -15,6 +15,9 @@ internal sealed class Machine(MachineLab lab, string name, bool isServer, Journa
     /// <summary>The command that starts Kapell with its saved flags. A failed start has not saved a new address.</summary>
     public string Up => $"kapell {(isServer ? "up" : "join")} --detach --node-ip $(hostname -i)";
 
+    /// <summary>True from the owner's decision to remove this machine until it has a new disk. The owner does not start it.</summary>
+    public bool IsGivenUp { get; set; }
+
     public Shell Shell => lab.On(name);
 
     /// <summary>The difference between this machine's clock and the year's time.</summary>

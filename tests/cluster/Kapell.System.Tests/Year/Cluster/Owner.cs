@@ -28,7 +28,7 @@ internal sealed class Owner(YearCluster cluster)
             (Machine Machine, ServerStatus Status)[] reports = await cluster.StatusAsync();
             Assert.False(reports.All(static report => report.Status.IsHealthy), finding + "Yet kapell status is healthy on every machine.");
 
-            (Machine Machine, string Command)[] advice = [.. reports
+            (Machine Machine, string Command)[] advice = [.. reports.Where(static report => !report.Machine.IsGivenUp)
                 .SelectMany(static report => report.Status.Advice.Select(command => (report.Machine, command)))
                 .DistinctBy(static named => named.command).Where(named => !tried.Contains(named.command))];
             Assert.True(advice.Length > 0 && tried.Count < RoundsMax, finding
