@@ -259,7 +259,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         foreach ((LocalClaim claim, SavedCopy copy) in copies)
         {
             output.WriteLine(VisibleText.Line($"{TargetOf(claim)} gets the files as of {copy.Describe(time.GetUtcNow())}"
-                + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferNewer(claim.Name, time.GetUtcNow())));
+                + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferOther(claim.Name, time.GetUtcNow())));
         }
 
         if (GoesOn(asks: replaces))

@@ -102,16 +102,21 @@ public sealed class VolumeMoveTests
     public async Task A_pods_claims_stay_together_and_of_one_moment()
     {
         const string Undo = "kapell restore --at $(cat /tmp/at) --only default";
+        const string Scratch =
+            "{name: a, ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}}}";
         await using MachineLab lab = new();
         await lab.UpAsync(nodes: 1);
         Shell server = lab.On("server");
         await server.UntilAsync("kubectl wait --for=condition=Ready node/node1");
-        await server.ApplyAsync(Writer.Replace("{kapell.io/backup: never}", "{}", StringComparison.Ordinal));
+        await server.ApplyAsync(Writer.Replace("{kapell.io/backup: never}", "{}", StringComparison.Ordinal)
+            .Replace("containers:", $"volumes: [{Scratch}]\n      containers:", StringComparison.Ordinal)
+            .Replace("volumeMounts: [", "volumeMounts: [{name: a, mountPath: /a}, ", StringComparison.Ordinal));
         await server.UntilAsync("^node1 true$", Place);
 
-        // The claim tmp is empty, which is no fault of a backup.
+        // The claim tmp and the ephemeral one are empty, which is no fault of a backup.
         await server.RunAsync("kubectl exec db-0 -- sh -c 'echo saved >/rows/mark'");
         await server.UntilAsync("kapell backup save --backup-volumes");
+        Assert.DoesNotContain("one moment", await server.RunAsync("kapell backup save --backup-volumes 2>&1"), StringComparison.Ordinal);
         await server.RunAsync("kapell backup verify && sleep 2 && date -u +%FT%TZ >/tmp/at && sleep 1");
 
         await server.RunAsync("kubectl scale statefulset db --replicas=0 && kubectl wait --for=delete pod/db-0 --timeout=3m");

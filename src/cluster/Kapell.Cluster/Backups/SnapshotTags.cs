@@ -11,7 +11,7 @@ internal static class SnapshotTags
     /// <summary>The tag of a snapshot that was taken for the period of its claim.</summary>
     public const string BetweenBackups = "kapell-period";
 
-    public const string Incomplete = "incomplete", Unfrozen = "not-one-moment";
+    public const string Incomplete = "incomplete", Unfrozen = "not-one-moment", Empty = "empty";
 
     /// <summary>All snapshots between backups stay for this long, and later one for each such span.</summary>
     public static readonly TimeSpan Span = TimeSpan.FromHours(1);
@@ -19,6 +19,10 @@ internal static class SnapshotTags
     public static bool IsBetweenBackups(this Snapshot snapshot) => snapshot.Tags.Contains(BetweenBackups);
 
     public static bool IsWhole(this Snapshot snapshot) => !snapshot.Tags.Intersect([Incomplete, Unfrozen]).Any();
+
+    /// <summary>True for a snapshot of a backup that began after a time. One that began earlier may still end later.</summary>
+    public static bool IsOfBackupAfter(this Snapshot snapshot, DateTimeOffset time) => snapshot.Tags
+        .Any(tag => tag.StartsWith(BackupName, StringComparison.Ordinal) && ClusterBackup.TimeOf(tag[BackupName.Length..]) > time);
 
     /// <summary>Picks the snapshots between backups that have expired. Those from the future stay.</summary>
     /// <param name="since">The time of the oldest hourly one that may stay.</param>

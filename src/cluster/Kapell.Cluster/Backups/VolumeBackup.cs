@@ -199,7 +199,10 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
 
         LocalClaim[] near = Array.FindAll(_claims, other => other.Node == claim.Node);
-        List<LocalClaim> group = [.. near.Where(other => mounted.Contains(other.Volume)).Prepend(claim).Distinct()];
+
+        // An empty ephemeral volume is copied alone. It ends with its pod, so no claim needs to fit it.
+        bool IsSettled(LocalClaim other) => _saved.ContainsKey(other.Volume) && ClaimGroup.Of(other, near, users).IsEphemeral;
+        List<LocalClaim> group = [.. near.Where(other => mounted.Contains(other.Volume) && !IsSettled(other)).Prepend(claim).Distinct()];
         foreach (LocalClaim other in ClaimGroup.Of(claim, near, users).Claims.Except(group).ToArray())
         {
             if (await nodes.FindCompanionsAsync(other, stopping) is { Content: not VolumeContent.Missing })
@@ -354,6 +357,11 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         if (whyUnfrozen.Length > 0)
         {
             tags.Add(SnapshotTags.Unfrozen);
+        }
+
+        if (!tally.HasFiles)
+        {
+            tags.Add(SnapshotTags.Empty);
         }
 
         BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags, sections is null ? null : Name);

@@ -3,6 +3,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
 
@@ -20,6 +21,12 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The newest copy that <see cref="Best"/> has passed over for this one, because it is not whole.</summary>
     public SavedCopy? Newer { get; private init; }
 
+    /// <summary>True if the volume had no files.</summary>
+    public bool IsEmpty { get; init; }
+
+    /// <summary>The last copy with files, if <see cref="Best"/> has chosen an empty one.</summary>
+    public SavedCopy? Fuller { get; private init; }
+
     /// <summary>Stands in for a lost volume that has no copy.</summary>
     public static SavedCopy Empty { get; } = new("", default, IsWhole: true, static _ =>
     [
@@ -34,8 +41,10 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at)
     {
         SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(static copy => (copy.Time, copy.IsWhole))];
-        return Array.Find(past, static copy => copy.IsWhole) is { } whole && !past[0].IsWhole
+        SavedCopy? best = Array.Find(past, static copy => copy.IsWhole) is { } whole && !past[0].IsWhole
             ? whole with { Newer = past[0] } : past.FirstOrDefault();
+        return best is { IsEmpty: true } ? best with { Fuller = Array.Find(past, static copy => copy is { IsEmpty: false, IsWhole: true }) }
+            : best;
     }
 
     /// <summary>Chooses the newest whole copies up to a time that were made together.</summary>
@@ -56,11 +65,18 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     };
 
     public string Describe(DateTimeOffset now) =>
-        $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {AgeOf(Time, now)} ago{(IsWhole ? "" : " (incomplete, or not of one moment)")}";
+        $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {AgeOf(Time, now)} ago{(IsEmpty ? " (EMPTY)" : "")}"
+        + (IsWhole ? "" : " (incomplete, or not of one moment)");
 
-    /// <summary>A sentence to append, which offers the <see cref="Newer"/> copy; empty if there is none.</summary>
-    public string OfferNewer(string claim, DateTimeOffset now) => Newer is null ? ""
-        : $". There is also a copy of {Newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that";
+    /// <summary>A sentence to append, which offers the <see cref="Newer"/> or <see cref="Fuller"/> copy; empty if there is none.</summary>
+    public string OfferOther(string claim, DateTimeOffset now) => (Newer, Fuller) switch
+    {
+        ({ } newer, _) =>
+            $". There is also a copy of {newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that",
+        (_, { } fuller) => $". The last copy with files is of {fuller.Describe(now)}; "
+            + $"kapell volumes restore {claim} --at {KubeTime.Format(fuller.Time.AddSeconds(1))} takes that",
+        _ => "",
+    };
 
     /// <summary>True for copies that were made together. Their snapshots are written one after the other.</summary>
     public bool IsBeside(SavedCopy other) =>
@@ -120,6 +136,7 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
     private SavedCopy CopyOf(Snapshot snapshot, string folder, string phrase) =>
         new(snapshot.Volume, snapshot.Time, snapshot.IsWhole(), scratch => ReadSnapshot(folder, phrase, snapshot.Tree, scratch))
         {
+            IsEmpty = snapshot.Tags.Contains(SnapshotTags.Empty),
             Measure = stopping =>
             {
                 using SnapshotReader reader = new(folder, phrase, layout.DataDir);
@@ -161,6 +178,7 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
         select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
         {
             Backup = backup.File,
+            IsEmpty = !row.HasFiles,
             Measure = stopping => BytesOf(ReadSection(backup, row, layout.DataDir), stopping),
         };
 }

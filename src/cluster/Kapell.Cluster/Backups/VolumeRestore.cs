@@ -100,10 +100,21 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
                 .Where(static r => r is { Offset: not 0, HasFiles: false, HasFailed: false }).Select(static r => r.Volume));
             foreach (VolumeSection row in table)
             {
-                Snapshot? later = At is { } until ? sections.FindLater(row, until) : null;
-                if (row.HasFiles || later is not null)
+                (Snapshot? later, Snapshot? passed) = At is { } until ? sections.FindLater(row, until) : default;
+                if (row.HasFiles || later?.Tags.Contains(SnapshotTags.Empty) == false)
                 {
                     Found.Add(row.Volume);
+                }
+                else if (later is not null)
+                {
+                    Empty.Add(row.Volume);
+                }
+
+                if (passed is not null && IsWanted(row.Volume) && (WithOtherNodes || row.Node is null))
+                {
+                    Warnings.Add(VisibleText.Line($"warning: the copy of the volume {row.Volume} of {Show(passed.Time)} is passed over, "
+                        + "because it is incomplete or not of one moment. So its pod's other claims may have newer files. "
+                        + $"kapell volumes restore gives them one moment, and takes that copy with --{ClusterBackup.AcceptDamageFlag}"));
                 }
 
                 if (later is not null)

@@ -137,12 +137,15 @@ internal sealed class VolumeSections : IDisposable
     }
 
     /// <summary>Finds a volume's last whole snapshot up to a time, among those between this backup and the next.</summary>
-    public Snapshot? FindLater(VolumeSection section, DateTimeOffset until)
+    /// <returns>That snapshot, and the last one if that is newer but not whole.</returns>
+    public (Snapshot? Whole, Snapshot? Passed) FindLater(VolumeSection section, DateTimeOffset until)
     {
         Snapshot[] later = [.. Snapshots.Where(s => s.Volume == section.Volume && s.Time > SavedAt && s.Time <= until)];
         BlobId? own = later.Length > 0 && section.Offset > 0 ? LinkOf(section)?.Snapshot : null;
-        Snapshot? last = later.TakeWhile(s => s.IsBetweenBackups() || s.Id == own).LastOrDefault(static s => s.IsWhole());
-        return last?.Id == own ? null : last;
+        Snapshot[] usable = [.. later.TakeWhile(s => s.Id == own || !s.IsOfBackupAfter(SavedAt))
+            .Where(s => s.Id == own || s.IsBetweenBackups())];
+        Snapshot? whole = usable.LastOrDefault(static s => s.IsWhole());
+        return (whole?.Id == own ? null : whole, usable is [.., var last] && last != whole && last.Id != own ? last : null);
     }
 
     /// <summary>The time at which a section's copy ended; null if it is in no repository.</summary>

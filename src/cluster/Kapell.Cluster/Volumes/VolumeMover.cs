@@ -37,7 +37,7 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
                 + $"volumes/{claim.Volume}; anything later that only the disk of {claim.Node} has is lost",
             var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
-                + copy.OfferNewer(claim.Name, now),
+                + copy.OfferOther(claim.Name, now),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
             $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
         .Concat(WarnOfMix());

@@ -367,6 +367,42 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_backup_that_overlaps_another_hides_no_later_copy_and_one_that_is_passed_over_is_named()
+    {
+        await _server.StartAsync();
+        Write("table", MiB);
+        string earlier = await SaveAsync(), backup = await SaveAsync(), phrase = BackupPhrase.Ensure(Layout);
+        DateTimeOffset Add(string? name, params string[] tags)
+        {
+            _clock.Jump(TimeSpan.FromMinutes(1));
+            using VolumeRepository repository = new(Layout, phrase, _clock, None);
+            repository.AddSnapshot(ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree, "pvc-a", "one", tags, name);
+            return _clock.GetUtcNow();
+        }
+
+        Add(Path.GetFileName(earlier));
+        DateTimeOffset whole = Add(null), mixed = Add(null, SnapshotTags.Unfrozen);
+        Add(ClusterBackup.NameAt(_clock.GetUtcNow()));
+        VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = Add(null).AddHours(1) };
+
+        ClusterBackup.Extract(backup, phrase, null, restore);
+
+        Assert.Collection(restore.Warnings,
+            line => Assert.Matches($"{mixed:HH:mm}:..Z is passed over", line), line => Assert.Matches($"as of .* {whole:HH:mm}:", line));
+    }
+
+    [Fact]
+    public void An_empty_copy_says_so_and_names_the_last_one_with_files()
+    {
+        DateTimeOffset now = _clock.GetUtcNow();
+        SavedCopy At(int daysAgo, bool isEmpty) => SavedCopy.Empty with { Time = now.AddDays(-daysAgo), IsEmpty = isEmpty };
+        SavedCopy best = SavedCopy.Best([At(9, isEmpty: false), At(5, isEmpty: false), At(3, isEmpty: true)], now)!;
+
+        Assert.Contains("3 days ago (EMPTY)", best.Describe(now), StringComparison.Ordinal);
+        Assert.Matches("5 days ago; .* restore a/b --at ", best.OfferOther("a/b", now));
+    }
+
+    [Fact]
     public void Snapshots_between_backups_thin_out_but_the_last_whole_one_stays()
     {
         DateTimeOffset now = new(2027, 1, 10, 12, 0, 0, TimeSpan.Zero);
@@ -421,7 +457,7 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         SavedCopy best = SavedCopy.Best([At(90, isWhole: true), At(3, isWhole: false), At(5, isWhole: false)], now)!;
 
         Assert.Contains("90 days ago", best.Describe(now), StringComparison.Ordinal);
-        Assert.Matches("3 days ago .* restore a/b --accept-damage", best.OfferNewer("a/b", now));
+        Assert.Matches("3 days ago .* restore a/b --accept-damage", best.OfferOther("a/b", now));
     }
 
     [Fact]
