@@ -200,8 +200,9 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
 
         LocalClaim[] near = Array.FindAll(_claims, other => other.Node == claim.Node);
 
-        // An empty ephemeral volume is copied alone. It ends with its pod, so no claim needs to fit it.
-        bool IsSettled(LocalClaim other) => _saved.ContainsKey(other.Volume) && ClaimGroup.Of(other, near, users).IsEphemeral;
+        // An ephemeral volume may be copied apart from its pod's claims. It ends with its pod, so they need not fit each other.
+        bool IsEphemeral(LocalClaim one) => ClaimGroup.Of(one, near, users).IsEphemeral;
+        bool IsSettled(LocalClaim other) => _saved.ContainsKey(other.Volume) && (IsEphemeral(other) || IsEphemeral(claim));
         List<LocalClaim> group = [.. near.Where(other => mounted.Contains(other.Volume) && !IsSettled(other)).Prepend(claim).Distinct()];
         foreach (LocalClaim other in ClaimGroup.Of(claim, near, users).Claims.Except(group).ToArray())
         {

@@ -59,8 +59,8 @@ internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyLis
         for (ClaimGroup group = new([first], []); ;)
         {
             KubeObject[] users = [.. pods.Where(pod => !HasFinished(pod) && group.IsUsedBy(pod))];
-            IEnumerable<string> used = users.SelectMany(static pod => ClaimsOf(pod).Except(EphemeralOf(pod)))
-                .Concat(planned.Where(group.IsUsedBy).SelectMany(ClaimsOf));
+            IEnumerable<string> used =
+                users.Concat(planned.Where(group.IsUsedBy)).SelectMany(static pod => ClaimsOf(pod).Except(EphemeralOf(pod)));
             LocalClaim[] claims = [.. group.Claims.Union(all.IntersectBy(used, static claim => claim.Name))];
             if (claims.Length == group.Claims.Count || users.SelectMany(EphemeralOf).Contains(first.Name))
             {
