@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restoring;
 using Kapell.Lifecycle;
+using Kapell.Machinery;
 using Kapell.Machines;
 using Kapell.Node.Named;
 using Kapell.Node.Restoring;
@@ -299,14 +300,16 @@ internal static class RestoreCommand
     {
         foreach (LocalClaim claim in claims)
         {
-            string command = $"kapell restore FILE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}";
+            string only = $"--only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}", command = $"kapell restore FILE {only}";
+            string again = files.At is not { } at ? command
+                : $"kapell restore SOURCE --at {(at == Timeline.End ? "now" : KubeTime.Format(at))} {only}";
             string advice = claim.Volume switch
             {
                 _ when files.Failed.Contains(claim.Volume) => $"with another backup: {command}",
                 _ when files.Has(claim.Volume) =>
                     $"they are in this folder, and if that node is lost, kapell remove {claim.Node} --move-volumes takes them",
                 _ when files.Found.Contains(claim.Volume) =>
-                    $"if that node has lost them: {command}. If the node is lost, first kapell remove {claim.Node} --abandon-volumes",
+                    $"if that node has lost them: {again}. If the node is lost, first kapell remove {claim.Node} --abandon-volumes",
                 _ => $"the backup has none, but an earlier one may: {command}",
             };
             output.WriteLine(ClusterHints.Address(VisibleText.Line($"left out: the files of {claim}; {advice}")));

@@ -136,6 +136,48 @@ public sealed class VolumeMoveTests
         await server.SaysAsync("^saved$", Mark);
     }
 
+    [Fact]
+    public async Task A_whole_restore_finds_the_volumes_that_were_moved_or_deleted_after_the_backup()
+    {
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 1);
+        Shell server = lab.On("server");
+        await server.UntilAsync("kubectl wait --for=condition=Ready node/node1");
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim,
+              metadata: {name: moved, annotations: {volume.kubernetes.io/selected-node: node1}},
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+            """);
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/moved --timeout=3m");
+        await lab.On("node1").RunAsync("cd /var/lib/kapell/volumes/pvc-* && echo moved >file");
+        await server.ApplyAsync(Writer.Replace("kapell.io/backup: 1m", "", StringComparison.Ordinal));
+        await server.UntilAsync("^node1 true$", Place);
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await server.RunAsync("kapell volumes move default/moved server && kubectl exec db-0 -- sh -c 'echo unsaved >/rows/mark'");
+
+        // A restore reaches the change log's last record before its time.
+        for (int records = 0; records < 2; records++)
+        {
+            await server.RunAsync("touch /tmp/seen");
+            await server.UntilAsync("find /var/lib/kapell/backups -name '*.log' -newer /tmp/seen | grep .");
+        }
+
+        string before = (await server.RunAsync("sleep 1; date -u +%FT%TZ; sleep 1")).Trim();
+
+        await server.RunAsync("kubectl delete pvc rows-db-0 --wait=false");
+        await server.RefusesAsync("would end as soon as its pod stops", "kapell volumes move default/log-db-0 server");
+        await server.RefusesAsync("would end as soon as its pod stops", "kapell volumes restore default/rows-db-0 --alone --yes");
+        await server.RunAsync("kubectl delete statefulset db");
+        await lab.On("node1").UntilAsync("ls /var/lib/kapell/volumes/.deleted/*/mark");
+
+        await server.RunAsync("kapell down --now && rm -r /var/lib/kapell/etcd /var/lib/kapell/volumes/pvc-*");
+        await server.SaysAsync($"kapell restore SOURCE --at {before} --only default/pvc/log-db-0",
+            $"KAPELL_RECOVERY_PHRASE=$(cat /var/lib/kapell/pki/recovery-phrase) kapell restore --at {before}");
+        await server.SaysAsync("^moved$", "cat /var/lib/kapell/volumes/*/file");
+        await server.RunAsync($"kapell up {MachineLab.StartFlags}");
+        await server.UntilAsync("^unsaved$", Mark);
+    }
+
     private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)
     {
         await server.RunAsync("kapell backup save /tmp/last.backup --backup-volumes && cp /var/lib/kapell/pki/recovery-phrase /tmp/phrase");

@@ -26,6 +26,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>The moment up to which a snapshot from between the backups replaces the backup's copy; null takes none.</summary>
     public DateTimeOffset? At { get; init; }
 
+    /// <summary>True warns of a later snapshot that is not taken, because there is no <see cref="At"/>.</summary>
+    public bool NamesLater { get; init; }
+
     /// <summary>False unpacks only the volumes of the backup's server.</summary>
     public bool WithOtherNodes { get; init; } = true;
 
@@ -34,6 +37,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
     /// <summary>The names of all volumes of which the backup holds files, wanted or not.</summary>
     public HashSet<string> Found { get; } = [];
+
+    /// <summary>The volumes that are left out, because another node had them.</summary>
+    public HashSet<string> Elsewhere { get; } = [];
 
     /// <summary>A line for each wanted volume that is not restored, and for damage that hides volumes.</summary>
     public List<string> Faults { get; } = [];
@@ -70,21 +76,29 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     }
 
     /// <summary>Takes one volume from another backup; see <see cref="EarlierCopies"/>.</summary>
-    public void ReadEarlier(string volume, BackupContents earlier)
+    /// <inheritdoc cref="ReadOne"/>
+    public void ReadEarlier(string volume, BackupContents earlier, bool isOwn = false)
+    {
+        ReadOne(volume, earlier.File, earlier.Phrase, isOwn);
+        Warnings.Add(VisibleText.Line($"warning: the volume {volume} is in {Path.GetFileName(earlier.File)}, of {Show(earlier.Time)}, "
+            + "and in no later backup"));
+    }
+
+    /// <param name="isOwn">True if the volume belongs in this folder, even if another node had it at the time of the backup.</param>
+    public void ReadOne(string volume, string backup, string phrase, bool isOwn)
     {
         VolumeRestore one = new(folder, progress, stopping)
         {
             IsWanted = name => name == volume,
-            WithOtherNodes = WithOtherNodes,
+            WithOtherNodes = WithOtherNodes || isOwn,
             At = At,
+            NamesLater = NamesLater,
         };
-        ClusterBackup.Extract(earlier.File, earlier.Phrase, null, one);
+        ClusterBackup.Extract(backup, phrase, null, one);
         Found.Add(volume);
         Failed.UnionWith(one.Failed);
         Faults.AddRange(one.Faults);
         Warnings.AddRange(one.Warnings);
-        Warnings.Add(VisibleText.Line($"warning: the newest copy of the volume {volume} is in {Path.GetFileName(earlier.File)}, "
-            + $"of {Show(earlier.Time)}"));
     }
 
     public void Read(VolumeSections sections)
@@ -110,11 +124,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
                     Empty.Add(row.Volume);
                 }
 
-                if (passed is not null && IsWanted(row.Volume) && (WithOtherNodes || row.Node is null))
+                if (IsWanted(row.Volume) && (WithOtherNodes || row.Node is null))
                 {
-                    Warnings.Add(VisibleText.Line($"warning: the copy of the volume {row.Volume} of {Show(passed.Time)} is passed over, "
-                        + "because it is incomplete or not of one moment. So its pod's other claims may have newer files. "
-                        + $"kapell volumes restore gives them one moment, and takes that copy with --{ClusterBackup.AcceptDamageFlag}"));
+                    WarnOfNewer(sections, row, passed);
                 }
 
                 if (later is not null)
@@ -181,11 +193,33 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
     }
 
+    /// <param name="passed">See <see cref="VolumeSections.FindLater"/>.</param>
+    private void WarnOfNewer(VolumeSections sections, VolumeSection row, Snapshot? passed)
+    {
+        if (passed is not null)
+        {
+            Warnings.Add(VisibleText.Line($"warning: the copy of the volume {row.Volume} of {Show(passed.Time)} is passed over, "
+                + "because it is incomplete or not of one moment. So its pod's other claims may have newer files. "
+                + $"kapell volumes restore gives them one moment, and takes that copy with --{ClusterBackup.AcceptDamageFlag}"));
+        }
+
+        if (At is null && NamesLater && sections.FindLater(row, DateTimeOffset.MaxValue).Whole is { } newer)
+        {
+            Warnings.Add(VisibleText.Line($"warning: the volume {row.Volume} has a newer copy, of {Show(newer.Time)}; --at takes it"));
+        }
+    }
+
     /// <returns>False if the volume is not wanted.</returns>
     private bool Unpack(string volume, bool isOfOtherNode, IEnumerable<TreeEntry> entries)
     {
+        if (isOfOtherNode && !WithOtherNodes)
+        {
+            Elsewhere.Add(volume);
+            return false;
+        }
+
         // Format 1 may hold the server's stale copy after the volume of another node.
-        if ((isOfOtherNode && !WithOtherNodes) || !IsWanted(volume) || !_unpacked.Add(volume))
+        if (!IsWanted(volume) || !_unpacked.Add(volume))
         {
             return false;
         }

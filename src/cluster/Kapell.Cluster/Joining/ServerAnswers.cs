@@ -36,6 +36,8 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
         using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         try
         {
+            // A child process that is just starting may still have the last round's socket.
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, Platform.IsLinux);
             socket.Bind(new IPEndPoint(IPAddress.Any, port));
         }
         catch (SocketException e)

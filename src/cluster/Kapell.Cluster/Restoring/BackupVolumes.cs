@@ -98,7 +98,7 @@ internal sealed class BackupVolumes(
     private void Stage(string volume, CancellationToken stopping)
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
-        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume, At = At };
+        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume, At = At, NamesLater = true };
         if (Earlier?.Find(volume) is { } earlier)
         {
             restore.ReadEarlier(volume, earlier);

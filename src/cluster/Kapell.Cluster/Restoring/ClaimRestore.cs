@@ -229,8 +229,8 @@ internal sealed class ClaimRestore(
                 return null;
             }
 
-            // The claim has lived on after any deletion, so a backup's files are the newer ones.
-            if (!isSaved && await TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
+            // Beside a saved copy, only a deletion of this same claim counts. The cluster was then restored to before it.
+            if ((IsUndo || !isSaved) && await TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
             {
                 return $"its files on {claim.Node} are back as they were when it was deleted; restart the pods that use it";
             }
@@ -355,7 +355,8 @@ internal sealed class ClaimRestore(
         bool isOfHosted = claim.Object("metadata", "labels")?.ContainsKey(HostedCluster.Label) == true;
         if (!AllowsEmpty && !(AllowsEmptyHosted && isOfHosted))
         {
-            throw new UpException(why, $"start its node if that is down, or choose a backup with volumes; --{EmptyFlag} does without");
+            throw new UpException(why, "start its node if that is down, or join it again if it was removed: its volumes/.deleted may have "
+                + $"them. Or choose a backup with volumes; --{EmptyFlag} does without");
         }
 
         claim.ObjectOrNew("spec").Remove("volumeName");

@@ -272,7 +272,8 @@ internal sealed class ObjectRestore(
                 string volume = item.Value.Spec.Text("volumeName");
                 if (item.Resource.BuiltIn == "persistentvolumeclaims" && volume.Length > 0 && volume != existing.Spec.Text("volumeName"))
                 {
-                    report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out");
+                    report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out. For those, "
+                        + "scale its workload to 0, delete the claim, and run the same command again");
                 }
                 else if (item.Resource.BuiltIn == "persistentvolumeclaims" && claims.IsSaved(volume))
                 {

@@ -93,8 +93,9 @@ internal sealed class ClaimCopier(
     private async Task CopyAsync(LocalClaim[] due, LocalClaim[] wanted, KubeClient client, CancellationToken stopping)
     {
         // A whole restore finds a volume's snapshots only if its backup lists the volume.
-        HashSet<string> inBackups = [.. backups.Copies.List().Where(static copy => copy.Backup is not null).Select(static c => c.Volume)];
-        bool hasNewVolume = Array.Exists(due, claim => !_attempts.ContainsKey(claim.Volume) && !inBackups.Contains(claim.Volume));
+        string newest = ClusterBackup.List(layout.Backups) is [var last, ..] ? last.FullName : "";
+        HashSet<string> inBackup = [.. backups.Copies.List().Where(copy => copy.Backup == newest).Select(static c => c.Volume)];
+        bool hasNewVolume = Array.Exists(due, claim => !_attempts.ContainsKey(claim.Volume) && !inBackup.Contains(claim.Volume));
         long began = time.GetTimestamp();
         BackupSettings.EnsureFolder(layout);
         using (VolumeRepository repository = new(layout, BackupPhrase.Ensure(layout), time, stopping) { Scrubs = false })

@@ -55,6 +55,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
 
         ClaimGroup group = new([.. copies.Keys], []);
         group = group with { Pods = [.. (await group.ListPodsAsync(client, stopping)).Where(static pod => !ClaimGroup.HasFinished(pod))] };
+        await HeldClaims.RefuseDoomedAsync(client, stopsPods ? group.Claims : [], stopping);
         foreach (KubeObject pod in stopsPods ? group.Pods : [])
         {
             HeldClaims.RefuseIrreplaceable(pod);

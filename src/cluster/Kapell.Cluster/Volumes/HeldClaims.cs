@@ -46,6 +46,20 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         }
     }
 
+    /// <exception cref="UpException">A claim is being deleted, so that it would end as soon as a hold stops its pod.</exception>
+    public static async Task RefuseDoomedAsync(KubeClient client, IEnumerable<LocalClaim> claims, CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in claims)
+        {
+            if (await client.FindAsync(Resources.PersistentVolumeClaims, ClaimGroup.KeyOf(claim.Name), stopping) is { IsDeleting: true })
+            {
+                throw new UpException($"the claim {claim.Name} is being deleted, and would end as soon as its pod stops",
+                    "to keep its files, scale its workload to 0, and undo the deletion: kapell restore --at TIME --only "
+                        + $"{claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}, with a time before it");
+            }
+        }
+    }
+
     /// <summary>Holds the claims, also against an earlier command. Pods that run go on.</summary>
     public async Task TakeOverAsync(CancellationToken stopping)
     {
@@ -62,6 +76,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     /// <summary>Holds the claims, and returns once no pod uses them.</summary>
     public async Task HoldAsync(CancellationToken stopping)
     {
+        await RefuseDoomedAsync(client, group.Claims.Where(claim => !LostNodes.Contains(claim.Node)), stopping);
         await TakeOverAsync(stopping);
 
         // A pod that comes later cannot mount the volumes. Deleting it too would never end if its owner names the node.

@@ -43,7 +43,9 @@ internal sealed class RewindChoice(IReadOnlyList<SavedCopy> all, DateTimeOffset 
         foreach (LocalClaim claim in claims)
         {
             SavedCopy copy = SavedCopy.Best(CopiesOf(claim), at) ?? throw new UpException(
-                $"this server has no copy of {claim.Name} {Until}", "choose a later moment, or a server that kapell volumes names");
+                $"this server has no copy of {claim.Name} {Until}", "choose a later moment, or a server that kapell volumes names. For "
+                    + "backups elsewhere, or a claim that was created anew: kapell restore SOURCE --at TIME --only "
+                    + claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal));
             last[claim] = AcceptsDamage ? copy.Newer ?? copy : copy;
         }
 

@@ -121,6 +121,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             }
         }
 
+        await HeldClaims.RefuseDoomedAsync(client, group.Claims.Where(claim => !_lost.Contains(claim.Node)), stopping);
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
         List<PlacedCopy> newer = await choice.FindNewerAsync(copies.Where(c => _lost.Contains(c.Key.Node)).ToDictionary(),
             Server, stopping);
@@ -169,7 +170,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 throw;
             }
 
-            throw new UpException($"nothing of {move.Group} has moved: {Polling.Reason(e)}", "mend that, and run the same command again");
+            string reason = e is OperationCanceledException ? "a node has stopped answering" : Polling.Reason(e);
+            throw new UpException($"nothing of {move.Group} has moved: {reason}", "mend that, and run the same command again");
         }
 
         await held.ReleaseAsync(move.Target, CancellationToken.None);

@@ -226,7 +226,7 @@ internal sealed class ServerRestore(
                 ClusterBackup.Extract(copies.Newest, phrase, snapshot: null, files);
             }
 
-            PlaceVolumes(snapshot, copies, files);
+            PlaceVolumes(snapshot, phrase, copies, files);
             if (options.IsCopy)
             {
                 Detach(snapshot);
@@ -280,16 +280,20 @@ internal sealed class ServerRestore(
         }
     }
 
-    private void PlaceVolumes(string snapshot, EarlierCopies copies, VolumeRestore files)
+    private void PlaceVolumes(string snapshot, string phrase, EarlierCopies copies, VolumeRestore files)
     {
         DeletedVolumes deleted = new(layout.Volumes);
         foreach (LocalClaim claim in BackupReplay.Claims(snapshot))
         {
             // Files that are still on this disk are newer than any earlier copy, and stay.
-            if (!VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
-                && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
+            bool isOwn = claim.Node == options.NodeName;
+            if (!files.Has(claim.Volume) && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
             {
-                files.ReadEarlier(claim.Volume, earlier);
+                files.ReadEarlier(claim.Volume, earlier, isOwn);
+            }
+            else if (isOwn && !files.Has(claim.Volume) && files.Elsewhere.Contains(claim.Volume))
+            {
+                files.ReadOne(claim.Volume, copies.Newest, phrase, isOwn); // It has moved to this server after the backup.
             }
 
             if (!options.IsCopy && deleted.Find(claim.Volume, WantedDeletion.Last) is { } kept)

@@ -54,7 +54,7 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
             path = inPod;
             await _turns.RunAsync(device, () => MountAsync(volume, device, path, isReadOnly, cancellation), cancellation);
         }
-        else if (Directory.Exists(path))
+        else if (Directory.Exists(path) || TryUndelete(volume))
         {
             // Backup tools find the files in the pod's folder. Containers mount the original, and so also get the mounts inside it.
             files.BindFolder(path, inPod);
@@ -83,6 +83,11 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
     private static string? LocalClaimOf(KubeObject volume) =>
         volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner
             ? $"{volume.Spec.Get("claimRef").Text("namespace")}/{volume.Spec.Get("claimRef").Text("name")}" : null;
+
+    /// <summary>A cluster that is restored to before a claim's deletion has that same claim again, and its folder is still kept.</summary>
+    private bool TryUndelete(KubeObject volume) => LocalPathName.FolderOf(volume, options.LocalPathDir) is not null
+        && volume.Status.Text("phase") == "Bound" && volume.Spec.Get("claimRef").Text("uid") is { Length: > 0 } claim
+        && new DeletedVolumes(options.LocalPathDir).TryTakeBack(volume.Name, new WantedDeletion(claim, IsExact: true));
 
     private async Task MountAsync(KubeObject volume, string device, string folder, bool isReadOnly, CancellationToken cancellation)
     {
