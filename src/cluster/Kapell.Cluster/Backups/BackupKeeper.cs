@@ -143,8 +143,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup)
             || (_retryAfter > TimeSpan.Zero && _save.Backup == newest.FullName && time.GetElapsedTime(_save.Ended) >= _retryAfter);
 
-        // After a restore or a change of keys, no write is logged until the next backup.
-        bool isUrgent = _ended is { Fault: null } ended && ended.Backup == newest?.FullName && _save.Fault is null;
+        // No write is logged until the next backup: after a restore, a change of keys, or a clock that is set back before all backups.
+        bool isUnlogged = newest is null ? ClusterBackup.Periodic(layout.Backups, DateTimeOffset.MaxValue).Any()
+            : _ended is { Fault: null } ended && ended.Backup == newest.FullName;
+        bool isUrgent = isUnlogged && _save.Fault is null;
         TimeSpan wait = _isWanted && _save.Fault is null ? ShortPause : _save.Pause;
         if (isUrgent || (isDue && time.GetElapsedTime(_save.Ended) >= wait))
         {

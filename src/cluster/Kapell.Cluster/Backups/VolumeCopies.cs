@@ -71,8 +71,8 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>A sentence to append, which offers the <see cref="Newer"/> or <see cref="Fuller"/> copy; empty if there is none.</summary>
     public string OfferOther(string claim, DateTimeOffset now) => (Newer, Fuller) switch
     {
-        ({ } newer, _) =>
-            $". There is also a copy of {newer.Describe(now)}; kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that",
+        ({ } newer, _) => $". There is also a copy of {newer.Describe(now)}; "
+            + $"kapell volumes restore {claim} --{ClusterBackup.AcceptDamageFlag} takes that",
         (_, { } fuller) => $". The last copy with files is of {fuller.Describe(now)}; "
             + $"kapell volumes restore {claim} --at {KubeTime.Format(fuller.Time.AddSeconds(1))} takes that",
         _ => "",

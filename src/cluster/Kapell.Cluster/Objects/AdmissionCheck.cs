@@ -9,8 +9,8 @@ namespace Kapell.Cluster.Objects;
 
 /// <summary>
 /// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, their
-/// bindings, statuses, tokens and claims, ReplicaSets, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it has
-/// stopped the controllers or the scheduler.
+/// bindings, statuses, tokens and claims, ReplicaSets, Jobs, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it
+/// has stopped the controllers or the scheduler.
 /// </summary>
 internal static class AdmissionCheck
 {
@@ -146,6 +146,12 @@ internal static class AdmissionCheck
                      "template": {"metadata": {"labels": {"a": "b"} }, "spec": {{RestrictedPod}} } }
                     """);
                 yield return (Resources.ReplicaSets, space, set);
+
+                JsonObject job = Named(), spec = JsonNode.Parse(RestrictedPod)!.AsObject();
+                job["metadata"]!["labels"] = LabelsFor(hook.Json.Get("objectSelector"));
+                spec["restartPolicy"] = "Never";
+                job["spec"] = new JsonObject { ["template"] = new JsonObject { ["spec"] = spec } };
+                yield return (Resources.Jobs, space, job);
             }
         }
     }

@@ -1,3 +1,4 @@
+using System.Formats.Asn1;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -43,6 +44,9 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     /// no fsync, because each start reissues damaged ones. A new token key is P-256: RSA, which more verifiers accept, is slow to generate.
     /// </summary>
     public bool IsHosted { get; init; }
+
+    /// <summary>True if other servers share the CAs and the token key. They would refuse all that a new one signs.</summary>
+    private bool HasPeers => layout.Record.Read().Servers.Count > 1;
 
     /// <param name="nodeAddress">The node's address, or one of each IP family with a comma between.</param>
     /// <param name="moreNodes">The names of the nodes after the first.</param>
@@ -140,6 +144,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             return;
         }
 
+        if (isNew && earlier.Length > 0 && HasPeers)
+        {
+            throw new UpException($"{keyFile} is missing", CopyFromPeer("sa.key"));
+        }
+
         using AsymmetricAlgorithm key = !isNew ? ReadTokenKey(keyFile)
             : IsHosted ? ECDsa.Create(ECCurve.NamedCurves.nistP256)
             : durable ? RSA.Create(2048) : RSA.Create(SharedTokenKey.Value);
@@ -154,7 +163,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         made.Add(isNew ? "sa.key" : "sa.pub");
     }
 
-    private static AsymmetricAlgorithm ReadTokenKey(string file)
+    private AsymmetricAlgorithm ReadTokenKey(string file)
     {
         try
         {
@@ -163,9 +172,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
             throw new UpException($"{file} cannot be read: {e.Message}",
-                "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
+                HasPeers ? CopyFromPeer("sa.key") : "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
         }
     }
+
+    private string CopyFromPeer(string files) => $"copy {files} from the pki folder of another server into {layout.Pki}, and start again";
 
     /// <summary>
     /// A configuration that encrypts new secrets and still reads unencrypted ones. The key has a random name, so that errors can identify a
@@ -237,15 +248,21 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
-            throw new UpException($"{reading} cannot be read: {e.Message}",
-                $"put it back from a copy, or remove it: a new CA is created, and certificates of the old one stay valid while {name}.crt "
-                    + $"is there");
+            throw new UpException($"{reading} cannot be read: {e.Message}", HasPeers ? CopyFromPeer(Path.GetFileName(reading))
+                : $"put it back from a copy, or remove it: a new CA is created, and certificates of the old one stay valid while "
+                    + $"{name}.crt is there");
         }
 
         X509Certificate2? own = trusted.FirstOrDefault(c => CertificateAuthority.HasKey(c, key));
         if (own is not null && !IsEarly(own) && own.NotAfter.ToUniversalTime() > (time.GetUtcNow() + RenewAuthorityBefore).UtcDateTime)
         {
             return new AuthorityFiles(CertificateAuthority.Load(own, key, time), trusted, LinkTo(name, own));
+        }
+
+        if (own is null && (File.Exists(certificateFile) || File.Exists(keyFile)) && HasPeers)
+        {
+            key.Dispose();
+            throw new UpException($"{certificateFile} or its key is missing or damaged", CopyFromPeer($"{name}.crt and {name}.key"));
         }
 
         CertificateAuthority fresh = CertificateAuthority.Create(commonName, key, time, own);
@@ -305,7 +322,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 // Keep the earlier names and addresses, which clients may still use.
                 facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have.Take(NamesMax))] } : facts;
             }
-            catch (Exception e) when (e is CryptographicException or ArgumentException)
+            catch (Exception e) when (e is CryptographicException or ArgumentException or AsnContentException)
             {
                 why = " (it was damaged)"; // a leaf certificate can simply be reissued
             }
@@ -352,9 +369,28 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         {
             byte[]? signer = leaf.Extensions.OfType<X509AuthorityKeyIdentifierExtension>().FirstOrDefault()?.KeyIdentifier?.ToArray();
             return signer is not null && (Link.Length > 0 ? [Issuer.Certificate] : Trusted).Any(
-                c => CertificateAuthority.IdOf(c).SubjectKeyIdentifierBytes.Span.SequenceEqual(signer));
+                c => CertificateAuthority.IdOf(c).SubjectKeyIdentifierBytes.Span.SequenceEqual(signer) && HasSigned(c, leaf));
         }
 
         public void Dispose() => Issuer.Dispose();
+
+        /// <summary>Finds a flipped bit. Only the two kinds of signature that Kapell makes are checked.</summary>
+        private static bool HasSigned(X509Certificate2 authority, X509Certificate2 leaf)
+        {
+            const string EcdsaSha256 = "1.2.840.10045.4.3.2", RsaSha256 = "1.2.840.113549.1.1.11";
+            AsnReader parts = new AsnReader(leaf.RawDataMemory, AsnEncodingRules.BER).ReadSequence();
+            byte[] signed = parts.ReadEncodedValue().ToArray();
+            _ = parts.ReadEncodedValue(); // the algorithm
+            byte[] signature = parts.ReadBitString(out _);
+            using ECDsa? curve = authority.GetECDsaPublicKey();
+            using RSA? rsa = authority.GetRSAPublicKey();
+            return leaf.SignatureAlgorithm.Value switch
+            {
+                EcdsaSha256 =>
+                    curve?.VerifyData(signed, signature, HashAlgorithmName.SHA256, DSASignatureFormat.Rfc3279DerSequence) == true,
+                RsaSha256 => rsa?.VerifyData(signed, signature, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1) == true,
+                _ => true,
+            };
+        }
     }
 }

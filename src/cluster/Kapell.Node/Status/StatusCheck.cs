@@ -365,7 +365,9 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
             AddAnswer("cluster", server, (false, e.GetBaseException().Message));
-            Continue("  next: is the cluster up? kapell status, on its machine, shows it. The pods here go on meanwhile");
+            Continue(e is StatusException { Code: 401 }
+                ? "  next: this node's certificate is not accepted. Run kapell invite on a server, and its command here; the pods stay"
+                : "  next: is the cluster up? kapell status, on its machine, shows it. The pods here go on meanwhile");
         }
     }
 

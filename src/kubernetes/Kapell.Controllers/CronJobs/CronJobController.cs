@@ -76,7 +76,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         JsonObject status = cron.Status.Object();
         IReadOnlyList<KubeObject> jobs = _jobs.Store.ByIndex(Owners.ControllerIndexName, cron.Uid);
         Exception? cleanupFailure = null; // a Job that cannot be deleted does not stop the schedule
-        foreach (KubeObject old in CronJobPlan.Surplus(cron, jobs))
+        foreach (KubeObject old in CronJobPlan.Surplus(cron, jobs, _time.GetUtcNow()))
         {
             Exception? failure = await Retries.FailureOfAsync(DeleteJobAsync(cron, old, cancellation));
             cleanupFailure ??= failure;

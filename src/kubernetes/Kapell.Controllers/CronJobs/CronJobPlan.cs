@@ -85,9 +85,10 @@ internal static class CronJobPlan
             ["spec"] = template.Get("spec").Object() };
     }
 
-    /// <summary>Returns the finished Jobs that exceed the history limits, oldest first.</summary>
-    public static IReadOnlyList<KubeObject> Surplus(KubeObject cron, IReadOnlyList<KubeObject> jobs)
+    /// <summary>Returns the finished Jobs that exceed the history limits, oldest first. Those from the future count as oldest.</summary>
+    public static IReadOnlyList<KubeObject> Surplus(KubeObject cron, IReadOnlyList<KubeObject> jobs, DateTimeOffset now)
     {
+        bool IsOfWrongClock(KubeObject job) => Times.TryParse(job.Status.Text("startTime"), out DateTimeOffset at) && at - now > SkewMax;
         List<KubeObject> surplus = [];
         foreach ((string type, string field, long absent) in ((string, string, long)[])
             [("Complete", "successfulJobsHistoryLimit", 3), ("Failed", "failedJobsHistoryLimit", 1)])
@@ -95,7 +96,7 @@ internal static class CronJobPlan
             KubeObject[] finished =
             [
                 .. jobs.Where(j => JobView.FinishedCondition(j)?.Text("type") == type)
-                    .OrderBy(j => !j.Status.Has("startTime"))
+                    .OrderByDescending(IsOfWrongClock).ThenBy(j => !j.Status.Has("startTime"))
                     .ThenBy(j => j.Status.Text("startTime"), StringComparer.Ordinal).ThenBy(j => j.Name, StringComparer.Ordinal),
             ];
             surplus.AddRange(finished.Take((int)Math.Max(0, finished.Length - cron.Spec.Long(field, absent))));

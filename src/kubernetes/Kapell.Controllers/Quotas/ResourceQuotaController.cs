@@ -27,6 +27,7 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
 {
     private const string NamespaceIndex = "namespace";
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FirstListMax = TimeSpan.FromSeconds(5); // all other quotas wait meanwhile
     private static readonly TimeSpan CreateMax = TimeSpan.FromMinutes(1); // the API server's default --request-timeout
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
     private static readonly GroupVersionResource DeviceClaims = new("resource.k8s.io", "v1", "resourceclaims");
@@ -97,10 +98,18 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
         Dictionary<string, Quantity> hard = PodAmounts.Read(quota.Spec.Get("hard"));
         Dictionary<string, Quantity> used = hard.Keys.ToDictionary(k => k, _ => Quantity.FromValue(0, QuantityFormat.DecimalSI),
             StringComparer.Ordinal);
+        bool isComplete = true;
         foreach (GroupResource resource in hard.Keys.Select(QuotaUsage.ResourceOf).Distinct())
         {
             if (await InformerOfAsync(resource, cancellation) is not { } informer)
             {
+                continue;
+            }
+
+            if (!informer.HasSynced)
+            {
+                KeepFormerUsage(used, quota, resource);
+                isComplete = false;
                 continue;
             }
 
@@ -135,7 +144,21 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
         }
 
         // Only the releasing item of a quota repeats, so that each quota has one periodic recount.
-        return work.MayRelease ? ReconcileResult.After(_recountEvery) : ReconcileResult.Done;
+        return work.MayRelease ? ReconcileResult.After(isComplete ? _recountEvery : FirstListMax) : ReconcileResult.Done;
+    }
+
+    /// <summary>For a resource that cannot be listed, as with a conversion webhook that is down. An unknown usage stays unknown.</summary>
+    private static void KeepFormerUsage(Dictionary<string, Quantity> used, KubeObject quota, GroupResource resource)
+    {
+        Dictionary<string, Quantity> former = PodAmounts.Read(quota.Status.Get("used"));
+        foreach (string line in used.Keys.Where(line => QuotaUsage.ResourceOf(line) == resource).ToArray())
+        {
+            used.Remove(line);
+            if (former.TryGetValue(line, out Quantity amount))
+            {
+                used[line] = amount;
+            }
+        }
     }
 
     /// <summary>Raises each count to the usage in the quota's status, and returns true if any was lower.</summary>
@@ -164,7 +187,8 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
 
         Informer classes = _informers.For(DeviceClasses with { Version = claims.Resource.Version });
         Informer pods = _counted[Resources.Pods.GroupResource];
-        await classes.WaitForSyncAsync(cancellation);
+        await Task.WhenAll(claims.WaitForSyncAsync(cancellation), classes.WaitForSyncAsync(cancellation))
+            .WaitAsync(FirstListMax, _time, cancellation);
         foreach ((string line, Quantity amount) in claims.Store.ByIndex(NamespaceIndex, ns)
             .SelectMany(c => ExtendedDeviceQuota.Of(c, n => classes.Get(new ObjectKey("", n)), n => pods.Get(new ObjectKey(ns, n))))
             .Where(u => used.ContainsKey(u.Key)))
@@ -195,7 +219,15 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
         }
 
         Follow(resource, informer);
-        await informer.WaitForSyncAsync(cancellation);
+        try
+        {
+            await informer.WaitForSyncAsync(cancellation).WaitAsync(FirstListMax, _time, cancellation);
+        }
+        catch (TimeoutException)
+        {
+            // The informer logs why, and goes on trying. The caller sees that it has not synced.
+        }
+
         return informer;
     }
 

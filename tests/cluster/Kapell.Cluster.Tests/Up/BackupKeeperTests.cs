@@ -56,6 +56,17 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_clock_that_is_set_back_before_all_backups_brings_a_new_one_at_once()
+    {
+        Assert.Equal(1, await LookAsync(Keeper(), TimeSpan.FromMinutes(10)));
+        _clock.Jump(TimeSpan.FromDays(-2));
+        await CreateAsync("late");
+        await LookAsync(Keeper(), TimeSpan.FromSeconds(10));
+
+        Assert.Equal("late", await RestoredAsync(ClusterBackup.Periodic(_layout.Backups, _clock.GetUtcNow()).Single().FullName, null));
+    }
+
+    [Fact]
     public async Task A_restore_reaches_any_moment_between_two_backups_also_across_a_restart()
     {
         BackupKeeper keeper = Keeper();

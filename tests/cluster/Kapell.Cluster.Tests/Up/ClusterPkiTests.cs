@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
+using Kapell.Lifecycle;
 using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -26,6 +27,38 @@ public sealed class ClusterPkiTests : IDisposable
     {
         Assert.NotEmpty(Ensure());
         Assert.Empty(Ensure());
+    }
+
+    [Theory]
+    [InlineData("ca.key")]
+    [InlineData("ca.crt")]
+    [InlineData("etcd-ca.key")]
+    [InlineData("sa.key")]
+    public void One_of_several_servers_makes_no_key_of_its_own(string name)
+    {
+        Ensure();
+        Directory.CreateDirectory(_layout.Conf);
+        _layout.Record.Write(new MachineRecord { Servers = [new("https://a:2379", "a"), new("https://b:2379", "b")] });
+        string file = _layout.PkiFile(name), intact = File.ReadAllText(file);
+
+        File.WriteAllText(file, "damaged");
+        Assert.Matches($"^copy .*{name}.* of another server", Assert.Throws<UpException>(() => Ensure()).NextStep);
+        File.Delete(file);
+        Assert.Matches($"^copy .*{name}.* of another server", Assert.Throws<UpException>(() => Ensure()).NextStep);
+
+        File.WriteAllText(file, intact);
+        Assert.Empty(Ensure());
+    }
+
+    [Fact]
+    public void A_certificate_with_a_flipped_bit_in_its_signature_is_issued_again()
+    {
+        Ensure();
+        byte[] damaged = Leaf("apiserver").RawData;
+        damaged[^3] ^= 1;
+        File.WriteAllText(_layout.PkiFile("apiserver.crt"), PemEncoding.WriteString("CERTIFICATE", damaged));
+
+        Assert.Equal(["apiserver"], Ensure());
     }
 
     [Theory]

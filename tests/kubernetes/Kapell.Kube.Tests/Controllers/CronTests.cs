@@ -47,7 +47,10 @@ public sealed class CronTests
     {
         KubeObject[] jobs = [Job("a", 1, "Complete"), Job("b", 2, "Complete"), Job("c", 3, "Failed"), Job("d", 4, "Failed"),
             Job("e", 5, "")];
-        Assert.Equal(["a", "c"], CronJobPlan.Surplus(Cron("\"successfulJobsHistoryLimit\":1"), jobs).Select(j => j.Name));
+        IEnumerable<string> Surplus(string now) =>
+            CronJobPlan.Surplus(Cron("\"successfulJobsHistoryLimit\":1"), jobs, DateTimeOffset.Parse(now)).Select(j => j.Name);
+        Assert.Equal(["a", "c"], Surplus("2026-01-01T01:00:00Z"));
+        Assert.Equal(["a", "d"], Surplus("2025-12-31T23:53:30Z")); // d began under a clock that was ahead
     }
 
     private static KubeObject Cron(string spec = "") => Doc.Of($$$"""
