@@ -121,6 +121,20 @@ internal static class BackupSource
         return ClusterBackup.Choose(source, phrase, until, acceptDamage);
     }
 
+    /// <summary>Chooses with the first phrase that has a backup for the moment, which may be from before a key rotation.</summary>
+    public static (string File, string Phrase) Choose(string source, string[] phrases, DateTimeOffset? at, Action<string>? acceptDamage)
+    {
+        bool Opens(string file, string phrase) => File.Exists(file) && SealedFile.Opens(SealedFile.HeadOf(file), phrase);
+        bool Serves(string phrase) => !Directory.Exists(source) ? Opens(source, phrase)
+            : ClusterBackup.List(source).Any(file => !(ClusterBackup.TimeOf(file.Name) > at) && Opens(file.FullName, phrase));
+        string chosen = phrases.Length == 1 ? phrases[0] : phrases.FirstOrDefault(Serves, phrases[0]);
+        return (Choose(source, chosen, at, acceptDamage), chosen);
+    }
+
+    /// <summary>The phrase in <see cref="PhraseVariable"/>, or else this server's and its former ones.</summary>
+    public static string[] PhrasesOn(ClusterLayout layout) =>
+        [PhraseOn(layout), .. Environment.GetEnvironmentVariable(PhraseVariable) is null ? BackupPhrase.Former(layout) : []];
+
     /// <summary>Warns if a restore ends long before the requested time.</summary>
     public static void WarnOfGap(BackupFacts reached, DateTimeOffset? at, TextWriter output)
     {

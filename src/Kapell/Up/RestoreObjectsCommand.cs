@@ -51,15 +51,15 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
         });
     }
 
-    /// <param name="typedPhrase">Null takes <see cref="BackupSource.PhraseOn"/>.</param>
+    /// <param name="typedPhrase">Null takes <see cref="BackupSource.PhrasesOn"/>.</param>
     public async Task<int> RunAsync(string source, DateTimeOffset? at, string? typedPhrase, BackupCopier copy)
     {
         ReadyState server = RunningServer.Of(layout);
         await AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
-            string phrase = typedPhrase ?? BackupSource.PhraseOn(layout);
-            string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
-                acceptDamage);
+            string[] phrases = typedPhrase is null ? BackupSource.PhrasesOn(layout) : [typedPhrase];
+            string fetched = await BackupSource.FetchAsync(source, scratch, at is not null, stopping);
+            (string file, string phrase) = BackupSource.Choose(fetched, phrases, at, acceptDamage);
             using DownloadFolder? download = await BackupSource.FetchRepositoryAsync(source, file, phrase, DownloadDir, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
             VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false, At = at };

@@ -102,7 +102,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         }
 
         bool isMounted = facts.StorePlace == StorePlace.MountPoint;
-        return new Refuse($"{Damaged}. Its newest backup lacks only the last seconds"
+        return new Refuse($"{Damaged}. An intact backup with its log lacks only the last seconds; the restore names its time"
             + (isMounted ? ". First remove the store's mount from /etc/fstab, or a reboot brings the damaged store back" : ""),
             $"{SetAside(facts)} && kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
     }
@@ -315,7 +315,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         if (facts.Record.Servers.Count > 1)
         {
             IEnumerable<string> lines = ServerReport.Of(facts).Lines.Concat(ClusterStatus.OtherStores(facts));
-            return new Wait($"waits for other servers: {string.Join("; ", lines)}", "start the other servers", null);
+            return new Wait($"waits for other servers: {string.Join("; ", lines)}",
+                "start the other servers. If they run, kapell logs etcd says why this one does not follow, as for a full disk", null);
         }
 
         return new Wait($"etcd is not ready after {startLimit.TotalSeconds:0} s", "see kapell logs etcd", _wasReady ? null : startLimit);

@@ -21,11 +21,9 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
     /// <summary>The names of the last backups that this folder has deleted.</summary>
     private string DeletedFile => layout.ConfFile("backups-deleted");
 
-    /// <summary>
-    /// True if the cluster's recovery phrase opens the backup, or if <see cref="Remember"/> saw it under an earlier phrase.
-    /// </summary>
+    /// <summary>True if a present or former recovery phrase opens the backup, or if <see cref="Remember"/> has seen it.</summary>
     /// <param name="head">See <see cref="SealedFile.HeadOf"/>.</param>
-    public bool IsOurs(byte[] head) => IsRemembered(head) || SealedFile.Opens(head, BackupPhrase.Ensure(layout));
+    public bool IsOurs(byte[] head) => IsRemembered(head) || BackupPhrase.Opening(layout, head) is not null;
 
     /// <summary>Records that a backup is this cluster's, so that it still expires after a key rotation has changed the phrase.</summary>
     public void Remember(byte[] head)

@@ -268,7 +268,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             : TimeSpan.Zero;
         if (saved.LacksClaims)
         {
-            return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes");
+            string? former = VolumeRepository.List(layout).FirstOrDefault(found => found.Phrase != BackupPhrase.Ensure(layout)).Folder;
+            return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes"
+                + (former is null ? "" : $". If room is short: a new recovery phrase has begun the copies anew, beside those in {former}. "
+                    + "Move that folder to another disk, or choose a larger one with --backup-dir"));
         }
 
         return bytes <= BackupSettings.Of(layout).BytesMax ? null

@@ -410,7 +410,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     {
         if (acceptDamage is null)
         {
-            throw new UpException(why, $"use another server's backup; kapell restore --{AcceptDamageFlag} does without the later changes");
+            throw new UpException(why, $"use another server's backup; or add --{AcceptDamageFlag}, to do without the later changes");
         }
 
         acceptDamage(why);

@@ -6,10 +6,9 @@ namespace Kapell.Cluster.Backups;
 /// <summary>Finds the backups of a server that no later one replaces, and that therefore must not expire.</summary>
 internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
 {
-    // A backup that the user has named is the user's to delete, so it stands in for none of these.
+    // A backup that the user has named is the user's to delete, and one from the future may be old. They stand in for none of these.
     private readonly List<BackupContents> _backups = BackupContents.Of(
-        ClusterBackup.List(layout.Backups).Where(static file => ClusterBackup.TimeOf(file.Name) is not null),
-        [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time);
+        ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()), [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time);
 
     private (string Backup, string Volume)[]? _seen;
 
@@ -47,6 +46,9 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
         {
             kept.Add(_backups.Find(backup => backup.HasFilesOf(volume)));
             kept.Add(_backups.Find(backup => backup.HasAllFilesOf(volume)));
+
+            // The two differ after a wrong clock.
+            kept.Add(_backups.Where(backup => backup.HasAllFilesOf(volume)).MaxBy(static backup => backup.Revision));
         }
 
         foreach (string damaged in _backups.FirstOrDefault()?.LostKeys ?? [])

@@ -32,9 +32,9 @@ internal static class SnapshotTags
         IEnumerable<Snapshot> snapshots, DateTimeOffset now, DateTimeOffset since, IReadOnlySet<string> inBackups, bool isShort)
     {
         bool IsRecent(Snapshot snapshot) => now - snapshot.Time <= Span;
-        Snapshot[] best = [.. snapshots.Where(s => s.Time <= now).OrderByDescending(static s => (s.IsWhole(), s.Time))];
+        Snapshot[] best = [.. snapshots.Where(s => s.Time <= now).OrderByDescending(static s => (s.IsWhole(), s.Order))];
         IEnumerable<Snapshot> last = best.Where(s => inBackups.Contains(s.Volume) || IsRecent(s)).GroupBy(static s => s.Volume)
-            .SelectMany(static ofVolume => new[] { ofVolume.First(), ofVolume.MaxBy(static s => s.Time)! });
+            .SelectMany(static ofVolume => new[] { ofVolume.First(), ofVolume.MaxBy(static s => s.Order)! });
         IEnumerable<Snapshot> hourly = best.Where(s => s.IsBetweenBackups() && s.Time >= since)
             .DistinctBy(static s => (s.Volume, s.Time.UtcTicks / Span.Ticks));
         return best.Where(s => s.IsBetweenBackups() && (isShort || !IsRecent(s))).Except(last).Except(hourly);

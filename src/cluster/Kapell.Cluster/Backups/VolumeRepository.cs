@@ -61,7 +61,10 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     /// <returns>False if restic's lock has prevented that in a repository.</returns>
     public static bool Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping, DateTimeOffset? copiesSince = null)
     {
-        DateTimeOffset usual = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
+        // The copies stay as long as the backups around them, whose retention allows for outages and wrong clocks.
+        IEnumerable<string> names = ClusterBackup.List(layout.Backups).Select(static backup => backup.Name);
+        IEnumerable<string> kept = new BackupExpiry(layout, time).UnexpiredOf(names);
+        DateTimeOffset usual = kept.Select(ClusterBackup.TimeOf).Append(time.GetUtcNow() - BackupSettings.Of(layout).Keep).Min()!.Value;
         bool isDone = true;
         foreach ((_, string phrase) in List(layout))
         {
@@ -111,7 +114,12 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     public BlobId AddSnapshot(BlobId tree, string volume, string node, IEnumerable<string> tags, string? backup)
     {
         string[] kind = backup is null ? [SnapshotTags.BetweenBackups] : [SnapshotTags.OfBackup, SnapshotTags.BackupName + backup];
-        return Open().AddSnapshot(tree, "/" + volume, node, [.. kind, .. tags], time.GetUtcNow());
+        DateTimeOffset now = DateTimeOffset.FromUnixTimeSeconds(time.GetUtcNow().ToUnixTimeSeconds()); // as it is stored
+        _snapshots ??= Open().ReadSnapshots();
+        long last = _snapshots.Where(s => s.Volume == volume).Select(static s => s.Order).DefaultIfEmpty().Max();
+        string[] order = last < now.UtcTicks ? [] : [$"{Snapshot.OrderTag}{last + 1}"], all = [.. kind, .. tags, .. order];
+        _snapshots.Add(new Snapshot(Open().AddSnapshot(tree, "/" + volume, node, all, now), tree, all, volume, now));
+        return _snapshots[^1].Id;
     }
 
     public void Dispose()

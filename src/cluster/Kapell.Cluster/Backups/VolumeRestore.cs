@@ -6,6 +6,7 @@ using Kapell.Cluster.Restic;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
@@ -203,7 +204,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
                 + $"kapell volumes restore gives them one moment, and takes that copy with --{ClusterBackup.AcceptDamageFlag}"));
         }
 
-        if (At is null && NamesLater && sections.FindLater(row, DateTimeOffset.MaxValue).Whole is { } newer)
+        if (At is null && NamesLater && sections.FindLater(row, Timeline.End).Whole is { } newer)
         {
             Warnings.Add(VisibleText.Line($"warning: the volume {row.Volume} has a newer copy, of {Show(newer.Time)}; --at takes it"));
         }

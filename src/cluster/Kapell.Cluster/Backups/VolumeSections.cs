@@ -140,8 +140,12 @@ internal sealed class VolumeSections : IDisposable
     /// <returns>That snapshot, and the last one if that is newer but not whole.</returns>
     public (Snapshot? Whole, Snapshot? Passed) FindLater(VolumeSection section, DateTimeOffset until)
     {
-        Snapshot[] later = [.. Snapshots.Where(s => s.Volume == section.Volume && s.Time > SavedAt && s.Time <= until)];
-        BlobId? own = later.Length > 0 && section.Offset > 0 ? LinkOf(section)?.Snapshot : null;
+        // A clock that was wrong has dated some earlier copies after the backup, or later ones before it.
+        Snapshot[] all = [.. Snapshots.Where(s => s.Volume == section.Volume)];
+        BlobId? own = all.Length > 0 && section.Offset > 0 ? LinkOf(section)?.Snapshot : null;
+        long? since = Array.Find(all, s => s.Id == own)?.Order;
+        IEnumerable<Snapshot> later = all.Where(s => since is null || s.Order >= since)
+            .Where(s => (since is not null && until == Timeline.End) || (s.Time > SavedAt && s.Time <= until));
         Snapshot[] usable = [.. later.TakeWhile(s => s.Id == own || !s.IsOfBackupAfter(SavedAt))
             .Where(s => s.Id == own || s.IsBetweenBackups())];
         Snapshot? whole = usable.LastOrDefault(static s => s.IsWhole());

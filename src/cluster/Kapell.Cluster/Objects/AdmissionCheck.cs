@@ -10,7 +10,7 @@ namespace Kapell.Cluster.Objects;
 /// <summary>
 /// Finds the admission webhooks that are down, by dry runs of the writes without which a cluster cannot heal: of pods, their
 /// bindings, statuses, tokens and claims, ReplicaSets, Jobs, Leases, EndpointSlices and Nodes. A denial, also a policy's, counts only if it
-/// has stopped the controllers or the scheduler.
+/// has stopped the controllers or the scheduler. A dry run cannot meet every match condition, so <see cref="RefusedWorkloads"/> count too.
 /// </summary>
 internal static class AdmissionCheck
 {
@@ -64,7 +64,8 @@ internal static class AdmissionCheck
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, await token, .. await creations];
+        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, await token, .. await creations,
+            .. await RefusedWorkloads.ListErrorsAsync(client, Failure, stopping)];
         foreach (Hook hook in hooks)
         {
             if (errors.OfType<string>().FirstOrDefault(e => hook.IsBlamedBy(e, hooks)) is { } error)

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using Kapell.Machinery;
 
@@ -7,9 +8,16 @@ namespace Kapell.Cluster.Restic;
 /// <param name="Volume">The name of the tree's only entry.</param>
 internal sealed record Snapshot(BlobId Id, BlobId Tree, string[] Tags, string Volume, DateTimeOffset Time)
 {
+    /// <summary>Begins the tag with the <see cref="Order"/> of a snapshot that is not dated after all earlier ones.</summary>
+    public const string OrderTag = "order:";
+
+    /// <summary>Grows with each snapshot of a volume, whatever the clock said. It is the time in ticks, unless a tag has it.</summary>
+    public long Order => Array.Find(Tags, static tag => tag.StartsWith(OrderTag, StringComparison.Ordinal)) is { } found
+        && long.TryParse(found[OrderTag.Length..], CultureInfo.InvariantCulture, out long order) ? order : Time.UtcTicks;
+
     /// <summary>Reads the intact snapshots, the oldest first, beside any writer.</summary>
     public static List<Snapshot> List(Repository repository) =>
-        [.. repository.List(Repository.Snapshots).Select(id => Read(repository, id)).OfType<Snapshot>().OrderBy(static s => s.Time)];
+        [.. repository.List(Repository.Snapshots).Select(id => Read(repository, id)).OfType<Snapshot>().OrderBy(static s => s.Order)];
 
     /// <returns>Null if the file is damaged, or has just expired.</returns>
     public static Snapshot? Read(Repository repository, BlobId id)

@@ -11,6 +11,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Cluster.Volumes;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
@@ -36,7 +37,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Report.Items.Add(new("kapell", $"no kapell runs on {layout.DataDir}"
                 + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
-                + (MayRead(layout.StopReasonFile) ? $"\n  it has stopped because {StopReason()}" : "")
+                + (MayRead(layout.StopReasonFile) && StopReason() is { Length: > 0 } reason ? $"\n  it has stopped because {reason}" : "")
                 + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}", false, ""));
             CheckDisk();
             return;
@@ -44,6 +45,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
         Add("kapell", $"process {pid}{(layout.IsInNode ? " of an isolated node" : "")}, "
             + $"{HostFacts.ResidentBytes(pid) >> 20} MiB resident, data in {layout.DataDir}");
+        if (!layout.IsInNode && Signals.IsSuspended(pid))
+        {
+            Add("kapell", $"the process is suspended\n  next: kill -CONT {pid}", healthy: false);
+        }
+
         (bool valid, IReadOnlyList<string> dates) = CertificateDates.Read(layout, time);
         Check.That(valid || dates.Count > 0, "an invalid certificate has a line");
         Add("certs", dates, valid);
@@ -175,7 +181,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Add("servers", ClusterStatus.OtherStores(seen), healthy: false);
         Add("keys", ClusterStatus.KeyWarnings(seen));
         Add("clock", ClusterStatus.ClockWarnings(seen), healthy: false);
-        Add("backup", BackupKeeper.List(layout).Take(1).Select(b => $"of {b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"));
+        Add("backup", BackupKeeper.List(layout).OrderBy(b => ClusterBackup.TimeOf(b.Name) > time.GetUtcNow()).Take(1)
+            .Select(b => $"of {ClusterBackup.TimeOf(b.Name)?.UtcDateTime ?? b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"));
         if (layout.Backups != layout.UsualBackups && ClusterBackup.List(layout.UsualBackups).Count > 0)
         {
             Add("backup", $"those from before --backup-dir stay in {layout.UsualBackups} until you delete that folder");
@@ -386,7 +393,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
         else if (pressures.Contains("DiskPressure"))
         {
-            Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote");
+            Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote. "
+                + "It takes pods again five minutes later");
         }
 
         return status;

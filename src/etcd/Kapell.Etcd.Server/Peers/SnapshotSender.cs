@@ -19,6 +19,8 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
     // etcd has no rate limit, but a transfer at full speed slows the leader's disk and network for all clients.
     // etcd: server/etcdserver/api/rafthttp/snapshot_sender.go
     private const long BytesPerSecond = 256L << 20;
+    private const long PauseFromBytes = 1 << 20;
+    private static readonly TimeSpan PauseMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan Timeout = TimeSpan.FromHours(1), PauseAfterDamage = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<MemberId, Task> _running = new();
@@ -71,6 +73,10 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
             else
             {
                 ServerLog.SnapshotRefused(context.Logger, message.To, await context.ReasonAsync(response, timeout.Token));
+
+                // A member without room refuses each attempt at its end, and the attempts must not fill the network.
+                TimeSpan pause = TimeSpan.FromTicks(Math.Min(10 * context.Time.GetElapsedTime(began).Ticks, PauseMax.Ticks));
+                await Task.WhenAny(Task.Delay(content.Sent > PauseFromBytes ? pause : TimeSpan.Zero, context.Time, _stopping.Token));
             }
         }
         catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException)

@@ -80,6 +80,37 @@ public sealed class UnattendedTests
     }
 
     [Fact]
+    public async Task A_dead_webhook_that_only_a_workloads_pods_match_is_named_while_it_lacks_them()
+    {
+        await using LoopbackServer server = new();
+        server.Options = server.Options with { ApiServerOnly = false };
+        await server.StartAsync();
+        Task ApplyAsync(string objects) => new Applier(server.Client, "test", TimeProvider.System)
+            .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes("---\n" + objects), "test"), "", None);
+        Task ScaleAsync(int replicas) => ApplyAsync($$"""
+            {apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db, namespace: default},
+             spec: {replicas: {{replicas}}, selector: {matchLabels: {a: b} },
+               template: {metadata: {labels: {a: b}, annotations: {inject: "on"} }, spec: {containers: [{name: a, image: busybox}]} } } }
+            """);
+        Task<List<ProblemException>> FindAsync() => AdmissionCheck.FindAsync(server.Client.Config, TimeProvider.System, None);
+        await ApplyAsync($$"""
+            {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: injector},
+             webhooks: [{name: injector.kapell.test, admissionReviewVersions: [v1], sideEffects: None,
+               clientConfig: {url: "https://127.0.0.1:{{Ports.Next()}}/"},
+               matchConditions: [{name: a, expression: "has(object.metadata.annotations)"}],
+               rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]}]}
+            """);
+        Assert.Empty(await FindAsync());
+
+        await ScaleAsync(1);
+        ProblemException dead = Assert.Single(await Wait.ForAsync(FindAsync, static found => found.Count > 0));
+        Assert.StartsWith("kubectl delete mutatingwebhookconfiguration injector;", dead.NextStep, StringComparison.Ordinal);
+
+        await ScaleAsync(0);
+        Assert.Empty(await FindAsync());
+    }
+
+    [Fact]
     public async Task Of_two_webhooks_with_one_name_only_the_dead_one_is_named_even_in_a_restricted_namespace()
     {
         static string Webhook(string name, string resource) => $$"""

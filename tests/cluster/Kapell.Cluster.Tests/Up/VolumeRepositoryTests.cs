@@ -391,6 +391,49 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
             line => Assert.Matches($"{mixed:HH:mm}:..Z is passed over", line), line => Assert.Matches($"as of .* {whole:HH:mm}:", line));
     }
 
+    [Theory]
+    [InlineData(2, true)]
+    [InlineData(-2, false)]
+    public async Task The_newest_state_has_the_copy_that_was_made_last_whatever_the_clock_said(int days, bool isBeforeBackup)
+    {
+        await _server.StartAsync();
+        Write("old", 1);
+        string backup = await SaveAsync(), phrase = BackupPhrase.Ensure(Layout);
+        BlobId old = ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree;
+        Write("new", 1);
+        backup = isBeforeBackup ? backup : await SaveAsync();
+        _clock.Jump(TimeSpan.FromDays(days));
+        using (VolumeRepository repository = new(Layout, phrase, _clock, None))
+        {
+            repository.AddSnapshot(old, "pvc-a", "one", [], backup: null);
+        }
+
+        _clock.Jump(TimeSpan.FromDays(-days));
+        backup = isBeforeBackup ? await SaveAsync() : backup;
+        VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = Timeline.End };
+
+        ClusterBackup.Extract(backup, phrase, null, restore);
+
+        Assert.Equal(isBeforeBackup, File.Exists(_folder.PathOf("pvc-a/new")));
+    }
+
+    [Fact]
+    public async Task A_backup_from_the_future_does_not_stand_in_for_a_volumes_last_copy()
+    {
+        await _server.StartAsync();
+        Write("old", 1);
+        _clock.Jump(TimeSpan.FromDays(400));
+        await SaveAsync();
+        _clock.Jump(TimeSpan.FromDays(-400));
+        Write("new", 1);
+        string last = await SaveAsync();
+        LastCopies copies = new(Layout, _clock);
+
+        copies.Note(["pvc-a"], expired: []);
+
+        Assert.Contains(last, copies.Find());
+    }
+
     [Fact]
     public void An_empty_copy_says_so_and_names_the_last_one_with_files()
     {
