@@ -45,6 +45,7 @@ public sealed class UnattendedTests
     [InlineData("Fail", "pods", "objectSelector: {matchLabels: {inject: sidecar}}", "own writes fail")]
     [InlineData("Fail", "pods", "objectSelector: {matchExpressions: [{key: inject, operator: Exists}]}", "own writes fail")]
     [InlineData("Fail", "replicasets", "matchPolicy: Exact", "own writes fail")]
+    [InlineData("Fail", "jobs", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "pods/binding", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}", "own writes fail")]
     [InlineData("Fail", "pods/status", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "serviceaccounts/token", "matchPolicy: Exact", "own writes fail")]

@@ -1,3 +1,4 @@
+using Kapell.Cli.Up;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
@@ -432,6 +433,48 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         copies.Note(["pvc-a"], expired: []);
 
         Assert.Contains(last, copies.Find());
+    }
+
+    [Fact]
+    public async Task A_jump_of_the_clock_expires_no_copy_between_the_backups_that_stay()
+    {
+        await _server.StartAsync();
+        Write("table", 1);
+        string phrase = BackupPhrase.Ensure(Layout);
+        BlobId tree = ClusterBackup.ReadLinks(await SaveAsync(), phrase)["pvc-a"].Tree;
+        for (int hour = 0; hour < 3; hour++)
+        {
+            _clock.Jump(TimeSpan.FromHours(1));
+            using VolumeRepository repository = new(Layout, phrase, _clock, None);
+            repository.AddSnapshot(tree, "pvc-a", "one", [], backup: null);
+        }
+
+        _clock.Jump(TimeSpan.FromDays(400));
+        VolumeRepository.Expire(Layout, _clock, None);
+
+        Assert.Equal(3, new VolumeCopies(Layout, _clock).Of("pvc-a").Count(static copy => copy.Backup is null));
+    }
+
+    [Fact]
+    public async Task A_backup_of_a_former_phrase_serves_an_undo_and_expires()
+    {
+        await _server.StartAsync();
+        Write("table", 1);
+        string early = await SaveAsync(), former = BackupPhrase.Ensure(Layout);
+        DateTimeOffset mistake = _clock.GetUtcNow();
+        File.Move(Layout.PkiFile(ClusterLayout.PhraseName), Layout.PkiFile(ClusterLayout.FormerPhrasesName));
+        new BackupSettings { Keep = TimeSpan.FromHours(12) }.Save(Layout);
+        for (int i = 0; i < 4; i++)
+        {
+            await SaveAsync();
+        }
+
+        Assert.Equal((early, former), BackupSource.Choose(Layout.Backups, BackupSource.PhrasesOn(Layout), mistake, null));
+
+        File.Delete(Layout.ConfFile(BackupExpiry.IdsName)); // as after a restore
+        File.WriteAllText(Layout.PhraseShownFile, "");
+        await new BackupSweep(Layout, _clock).RunAsync(["pvc-a"], None);
+        Assert.False(File.Exists(early));
     }
 
     [Fact]
