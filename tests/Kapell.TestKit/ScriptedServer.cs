@@ -16,6 +16,7 @@ public sealed class ScriptedServer : IDisposable
     private const byte TlsHandshake = 22;
     private readonly ConcurrentDictionary<int, string> _requests = [];
     private readonly CancellationTokenSource _stop = new();
+    private readonly Socket _reservation = new(SocketType.Stream, ProtocolType.Tcp);
     private readonly TcpListener _listener;
     private readonly string[] _responses;
     private readonly SslStreamCertificateContext? _certificate;
@@ -24,9 +25,12 @@ public sealed class ScriptedServer : IDisposable
     public ScriptedServer(string[] responses, SslStreamCertificateContext? certificate = null, IPAddress? address = null)
     {
         (_responses, _certificate) = (responses, certificate);
-        _listener = new TcpListener(address ?? IPAddress.Loopback, 0);
+
+        // A client of localhost or [::] tries both address families, so no other server may get this port in either.
+        _reservation.Bind(new IPEndPoint(_reservation.DualMode ? IPAddress.IPv6Any : IPAddress.Any, 0));
+        Port = ((IPEndPoint)_reservation.LocalEndPoint!).Port;
+        _listener = new TcpListener(address ?? IPAddress.Loopback, Port);
         _listener.Start();
-        Port = ((IPEndPoint)_listener.LocalEndpoint).Port;
         _ = Task.Run(AcceptAsync);
     }
 
@@ -46,6 +50,7 @@ public sealed class ScriptedServer : IDisposable
     {
         _stop.Cancel();
         _listener.Dispose();
+        _reservation.Dispose();
     }
 
     private async Task AcceptAsync()

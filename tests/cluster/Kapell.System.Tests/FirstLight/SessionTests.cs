@@ -99,8 +99,12 @@ public sealed class SessionTests(LabCluster shared) : FirstLightTest(shared)
     [Fact(Explicit = true)]
     public async Task Run_with_input_removes_its_pod()
     {
-        const string Run = "run once -i --rm --restart=Never --image=busybox --pod-running-timeout=6m --command -- sh -c 'cat; sleep 0.2'";
-        Assert.Contains("in", Lines(await Kubectl.PipeAsync("in\n", Run)));
+        // containerd attaches the input before the output, so the input waits until some output has arrived.
+        string run = Kubectl.Command("run once -i --rm --restart=Never --image=busybox --pod-running-timeout=6m --command -- "
+            + "sh -c 'while sleep 0.1; do echo waiting; done & cat; sleep 0.2'");
+        string file = $"/tmp/{Namespace}";
+        await Machine.RunAsync($"(until grep -qs ^waiting {file}; do sleep 0.1; done; echo in) | {run} >{file}");
+        Assert.Contains("in", Lines(await Machine.RunAsync($"cat {file}")));
         await Api.UntilGoneAsync(Resources.Pods, "once");
     }
 

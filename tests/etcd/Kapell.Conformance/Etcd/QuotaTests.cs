@@ -17,7 +17,9 @@ public sealed class QuotaTests
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
     public async Task Above_the_quota_only_requests_that_free_space_are_accepted(StoreKind kind)
     {
-        using StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation, null, "--quota-backend-bytes", "8388608"));
+        // etcd counts only committed batches, and on a busy machine its timer may commit none until all writes are done.
+        string[] flags = ["--quota-backend-bytes", "8388608", "--backend-batch-limit", "1"];
+        using StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation, null, flags));
         store.Prefix = "q/";
         await FillAsync(store);
         Assert.Equal(Full, await StoreClient.RefusalAsync(() => store.PutAsync("b", "1")));
