@@ -18,7 +18,7 @@ internal sealed class VolumeList(ClusterLayout layout, KubeClient client, string
     public async Task PrintAsync(ReportFormat format, TextWriter output, CancellationToken stopping)
     {
         DateTimeOffset now = time.GetUtcNow();
-        IEnumerable<PlacedCopy> own = CopyReports.Newest(new VolumeCopies(layout, time).List(), server, now);
+        IEnumerable<PlacedCopy> own = CopyReports.Newest(new VolumeCopies(layout, time).List(), server);
         ClaimReport[] claims = await CopyReports.ListAsync(client, layout, server, own, stopping);
         Dictionary<string, long?> used = (await Task.WhenAll(claims.GroupBy(static claim => claim.Claim.Node)
             .Select(ofNode => MeasureAsync(ofNode, stopping)))).SelectMany(static sizes => sizes).ToDictionary();

@@ -11,6 +11,7 @@ using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Status;
+using Kapell.Storage.Backups;
 using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
@@ -98,7 +99,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             IsAlone = alone.Value,
         };
         string claim = flags.Arguments[1];
-        DateTimeOffset moment = at.Value == "now" ? time.GetUtcNow() : PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone);
+        DateTimeOffset moment = at.Value == "now" ? Timeline.End : PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone);
         await AsideCluster.UseScratchAsync(layout, layout.Backups, (scratch, stopping) => verb == "move"
             ? command.MoveAsync(claim, flags.Arguments[2], scratch, stopping)
             : command.RestoreAsync([.. flags.Arguments.Skip(1)], moment, to.Value, scratch, stopping));
@@ -214,6 +215,12 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         {
             throw new UpException($"nothing has moved, because {newer.Place} has a newer copy",
                 $"run the command on {newer.Place}; or here without --yes, to confirm the older copy");
+        }
+
+        if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.Copies.Values).Any(static copy => copy.Damage is not null))
+        {
+            throw new UpException("nothing has moved, because a newest copy is damaged",
+                "run the command on another server that kapell volumes names; or here without --yes, to confirm the older copy");
         }
 
         if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0)))

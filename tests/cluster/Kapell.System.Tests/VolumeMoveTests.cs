@@ -114,7 +114,7 @@ public sealed class VolumeMoveTests
         await server.UntilAsync("^node1 true$", Place);
 
         // The claim tmp and the ephemeral one are empty, which is no fault of a backup.
-        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo saved >/rows/mark'");
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo saved >/rows/mark; touch /log/sign'");
         await server.UntilAsync("kapell backup save --backup-volumes");
         Assert.DoesNotContain("one moment", await server.RunAsync("kapell backup save --backup-volumes 2>&1"), StringComparison.Ordinal);
         await server.RunAsync("kapell backup verify && sleep 2 && date -u +%FT%TZ >/tmp/at && sleep 1");
@@ -127,7 +127,12 @@ public sealed class VolumeMoveTests
         await server.UntilAsync($"[ \"$({OldestCopy})\" \\> {stopped} ]");
         await server.SaysAsync("log-db-0 goes from node1 to server", "kapell volumes move default/rows-db-0 server");
         await server.RunAsync("kubectl delete statefulset,pvc --all && kubectl wait --for=delete pv --all --timeout=3m");
-        await server.RunAsync("rm -r $(dirname /var/lib/kapell/volumes/.deleted/*/mark)");
+
+        // A kept folder is taken before the backup's files of another claim can fill its disk.
+        await server.RunAsync("cd /var/lib/kapell/volumes && dirname .deleted/*/sign >/tmp/log && mv $(cat /tmp/log) ../aside");
+        await server.SaysAsync("(?s)rows-db-0: with its files as they were.*log-db-0: with its files from the backup",
+            Undo + " --files=newest --dry-run");
+        await server.RunAsync("cd /var/lib/kapell/volumes && mv ../aside $(cat /tmp/log) && rm -r $(dirname .deleted/*/mark)");
 
         await server.RefusesAsync("has kept only the files of default/log-db-0", Undo);
         await server.SaysAsync("^0$", "kubectl get statefulsets -o name | wc -l");

@@ -4,6 +4,7 @@ using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
@@ -14,6 +15,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
 {
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
+
+    /// <summary>See <see cref="Snapshot.Order"/>.</summary>
+    public long Order { get; init; } = Time.UtcTicks;
 
     /// <summary>See <see cref="SnapshotReader.Measure"/>. A copy in a backup itself is read for that.</summary>
     public Func<CancellationToken, long> Measure { get; init; } = static _ => 0;
@@ -27,6 +31,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The last copy with files, if <see cref="Best"/> has chosen an empty one.</summary>
     public SavedCopy? Fuller { get; private init; }
 
+    /// <summary>Why <see cref="Readable"/> has passed over the best copy for this one; null if it has not.</summary>
+    public string? Damage { get; private init; }
+
     /// <summary>Stands in for a lost volume that has no copy.</summary>
     public static SavedCopy Empty { get; } = new("", default, IsWhole: true, static _ =>
     [
@@ -38,20 +45,46 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     public static SavedCopy Restored { get; } = new("restored", default, IsWhole: true, static _ => []);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
+    /// <param name="at"><see cref="Timeline.End"/> chooses the copy that was made last, whatever the clock said.</param>
     public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at)
     {
-        SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(static copy => (copy.Time, copy.IsWhole))];
+        SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(copy => (copy.RankFor(at), copy.IsWhole))];
         SavedCopy? best = Array.Find(past, static copy => copy.IsWhole) is { } whole && !past[0].IsWhole
             ? whole with { Newer = past[0] } : past.FirstOrDefault();
         return best is { IsEmpty: true } ? best with { Fuller = Array.Find(past, static copy => copy is { IsEmpty: false, IsWhole: true }) }
             : best;
     }
 
+    /// <summary>Chooses as <see cref="Best"/> does, but passes over copies that cannot be read.</summary>
+    /// <param name="read">Gives the entries of a copy.</param>
+    /// <exception cref="InvalidDataException">There are copies, and none of those tried can be read.</exception>
+    public static SavedCopy? Readable(IEnumerable<SavedCopy> copies, DateTimeOffset at, Func<SavedCopy, IEnumerable<TreeEntry>> read)
+    {
+        SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(copy => (copy.IsWhole, copy.RankFor(at)))];
+        string? damage = null;
+
+        // Copies in a row share a damaged block, and each try may read a whole volume. So the steps grow.
+        foreach (SavedCopy copy in past.Where((_, i) => i == 0 || int.IsPow2(i) || i == past.Length - 1))
+        {
+            try
+            {
+                _ = VolumeCopies.BytesOf(read(copy), CancellationToken.None);
+                return damage is null ? Best(past, at) : copy with { Damage = damage };
+            }
+            catch (Exception e) when (TreeArchive.IsFault(e))
+            {
+                damage ??= e.Message;
+            }
+        }
+
+        return damage is null ? null : throw new InvalidDataException(damage);
+    }
+
     /// <summary>Chooses the newest whole copies up to a time that were made together.</summary>
     /// <param name="volumes">The copies of each volume.</param>
     /// <returns>One copy for each volume; null if no moment has them all.</returns>
     public static SavedCopy[]? Together(IReadOnlyList<SavedCopy[]> volumes, DateTimeOffset at) => volumes[0]
-        .Where(copy => copy.IsWhole && copy.Time <= at).OrderByDescending(static copy => copy.Time)
+        .Where(copy => copy.IsWhole && copy.Time <= at).OrderByDescending(copy => copy.RankFor(at))
         .Select(first => volumes.Select(copies => copies.Where(copy => copy.IsWhole && copy.IsBeside(first))
             .MinBy(copy => (copy.Time - first.Time).Duration())).OfType<SavedCopy>().ToArray())
         .FirstOrDefault(copies => copies.Length == volumes.Count);
@@ -65,7 +98,8 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     };
 
     public string Describe(DateTimeOffset now) =>
-        $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {AgeOf(Time, now)} ago{(IsEmpty ? " (EMPTY)" : "")}"
+        $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"
+        + (Time > now.AddMinutes(1) ? " by a clock that was ahead" : $", {AgeOf(Time, now)} ago") + (IsEmpty ? " (EMPTY)" : "")
         + (IsWhole ? "" : " (incomplete, or not of one moment)");
 
     /// <summary>A sentence to append, which offers the <see cref="Newer"/> or <see cref="Fuller"/> copy; empty if there is none.</summary>
@@ -81,6 +115,8 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>True for copies that were made together. Their snapshots are written one after the other.</summary>
     public bool IsBeside(SavedCopy other) =>
         Backup == other.Backup && (Backup is not null || (Time - other.Time).Duration() < TimeSpan.FromSeconds(10));
+
+    private long RankFor(DateTimeOffset at) => at == Timeline.End ? Order : Time.UtcTicks;
 }
 
 /// <summary>Finds the copies of volumes on this server. It reads each file once. Thread-safe.</summary>
@@ -126,8 +162,9 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
 
             // A long backup reads a volume hours after its own beginning. The volume's snapshot has that time.
             SavedCopy Completed(SavedCopy copy) =>
-                byTag[(copy.Volume, SnapshotTags.BackupName + Path.GetFileName(copy.Backup))].MaxBy(static own => own.Time) is { } own
-                    ? copy with { Time = own.Time > copy.Time ? own.Time : copy.Time, Measure = own.Measure } : copy;
+                byTag[(copy.Volume, SnapshotTags.BackupName + Path.GetFileName(copy.Backup))].MaxBy(static own => own.Order) is { } own
+                    ? copy with { Time = own.Time > copy.Time ? own.Time : copy.Time, Order = own.Order, Measure = own.Measure }
+                    : copy with { Order = copy.Time > time.GetUtcNow() ? 0 : copy.Order };
             return [.. backups.Values.SelectMany(static copies => copies).Select(Completed),
                 .. shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy)];
         }
@@ -136,6 +173,7 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
     private SavedCopy CopyOf(Snapshot snapshot, string folder, string phrase) =>
         new(snapshot.Volume, snapshot.Time, snapshot.IsWhole(), scratch => ReadSnapshot(folder, phrase, snapshot.Tree, scratch))
         {
+            Order = snapshot.Order,
             IsEmpty = snapshot.Tags.Contains(SnapshotTags.Empty),
             Measure = stopping =>
             {
@@ -144,7 +182,8 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
             },
         };
 
-    private static long BytesOf(IEnumerable<TreeEntry> entries, CancellationToken stopping) =>
+    /// <summary>Reads all data of a tree.</summary>
+    public static long BytesOf(IEnumerable<TreeEntry> entries, CancellationToken stopping) =>
         entries.SelectMany(static entry => (entry as FileEntry)?.Content ?? (entry as FileContent)?.Content ?? []).Sum(extent =>
         {
             stopping.ThrowIfCancellationRequested();

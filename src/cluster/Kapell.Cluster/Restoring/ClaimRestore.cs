@@ -98,6 +98,21 @@ internal sealed class ClaimRestore(
         return note ?? $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
     }
 
+    /// <summary>True if an undo finds the folder of a saved claim on a node, so that the claim needs no room.</summary>
+    public async Task<bool> HasFolderAsync(KubeObject claim, CancellationToken stopping)
+    {
+        ObjectKey key = new("", claim.Spec.Text("volumeName"));
+        if (!IsUndo || files.IsShared || key.Name.Length == 0
+            || await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved
+            || LocalClaims.Of(saved) is not { IsProvisioned: true } local)
+        {
+            return false;
+        }
+
+        WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: files.IsSaved(key.Name));
+        return await FindKeeperAsync((await live.ListAsync(Resources.Nodes, "", stopping)).Items, local, wanted, stopping) is not null;
+    }
+
     public bool IsSaved(string volume) => files.IsSaved(volume);
 
     /// <summary>Returns a warning for each claim that has got the backup's files beside a claim of its pod with newer ones.</summary>

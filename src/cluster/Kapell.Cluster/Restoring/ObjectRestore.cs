@@ -56,7 +56,8 @@ internal sealed class ObjectRestore(
         List<BackupObject> made = [];
         _unserved = await UnservedAsync(stopping);
         await FindRolloutsAsync(stopping);
-        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(o => !_workloads.ContainsKey(o))
+        HashSet<BackupObject> kept = await FindKeptClaimsAsync(stopping);
+        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(o => !kept.Contains(o)).ThenBy(o => !_workloads.ContainsKey(o))
             .ThenBy(static o => !o.Owners.Any()))
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
@@ -134,6 +135,21 @@ internal sealed class ObjectRestore(
             _failed.Add(item);
             report.Failed(item.Title, ProblemException.Inline(e));
         }
+    }
+
+    /// <summary>These claims go first: a node erases their kept folders if the backup's files of another claim fill its disk.</summary>
+    private async Task<HashSet<BackupObject>> FindKeptClaimsAsync(CancellationToken stopping)
+    {
+        HashSet<BackupObject> kept = new(ReferenceEqualityComparer.Instance);
+        foreach (BackupObject claim in backup.Selected.Where(static o => o.Resource.BuiltIn == "persistentvolumeclaims"))
+        {
+            if (await claims.HasFolderAsync(claim.Value, stopping))
+            {
+                kept.Add(claim);
+            }
+        }
+
+        return kept;
     }
 
     private async Task<BackupObject[]> UnservedAsync(CancellationToken stopping)

@@ -127,8 +127,8 @@ internal sealed class ClaimCopier(
         if (claims.Length > 0)
         {
             HashSet<string> volumes = [.. claims.Select(static claim => claim.Claim.Volume)];
-            IEnumerable<PlacedCopy> copies = CopyReports.Newest(backups.Copies.List(), server, now)
-                .Concat(CopyReports.Newest(backups.Uploaded, CopyReports.Bucket, now)).Where(copy => volumes.Contains(copy.Volume));
+            IEnumerable<PlacedCopy> copies = CopyReports.Newest(backups.Copies.List(), server)
+                .Concat(CopyReports.Newest(backups.Uploaded, CopyReports.Bucket)).Where(copy => volumes.Contains(copy.Volume));
             await CopyReports.PublishAsync(client, server, CopyReports.Format(copies), stopping);
         }
     }

@@ -9,6 +9,7 @@ using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Volumes;
 
@@ -21,16 +22,20 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
 
     private readonly VolumeCopies _copies = new(layout, time);
 
+    /// <inheritdoc cref="VolumeMover.Progress"/>
+    public Action<string>? Progress { get; init; }
+
     /// <param name="allowsEmpty">See <see cref="VolumeMover.AllowsEmpty"/>.</param>
     public async Task<SavedCopy> FindAsync(LocalClaim claim, bool allowsEmpty, CancellationToken stopping)
     {
-        SavedCopy? copy = SavedCopy.Best(_copies.Of(claim.Volume), await FindLastTrueCopyTimeAsync(claim.Node, stopping));
-        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (copy is null || HasFileAfter(claim, copy.Time)))
+        DateTimeOffset until = await FindLastTrueCopyTimeAsync(claim.Node, stopping);
+        SavedCopy? best = SavedCopy.Best(_copies.Of(claim.Volume), until);
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (best is null || HasFileAfter(claim, best.Time)))
         {
             return SavedCopy.Restored;
         }
 
-        if (copy is not null)
+        if (FindReadable(claim, until, stopping) is { } copy)
         {
             return copy;
         }
@@ -44,12 +49,27 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
                     + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
     }
 
+    private SavedCopy? FindReadable(LocalClaim claim, DateTimeOffset until, CancellationToken stopping)
+    {
+        try
+        {
+            return SavedCopy.Readable(_copies.Of(claim.Volume), until,
+                copy => new VolumeProgress(time, Progress).Follow("checking a copy of " + claim.Name, copy.Read(layout.DataDir), stopping));
+        }
+        catch (InvalidDataException e)
+        {
+            throw new UpException($"this server's copies of {claim.Name} are damaged: {e.Message}",
+                $"start {claim.Node}; or try a server that kapell volumes names; or, with a backup or bucket that has its files, remove "
+                    + $"the node, and then kapell restore SOURCE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}");
+        }
+    }
+
     /// <summary>A node at a lost one's address answers for it, so the copies since that loss only repeat its own folder.</summary>
     private async Task<DateTimeOffset> FindLastTrueCopyTimeAsync(string lost, CancellationToken stopping)
     {
         KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", lost), stopping);
         return node is not null && await nodes.FindSuccessorAsync(lost, stopping) is not null
-            && KubeTime.TryParse(node.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset since) ? since : time.GetUtcNow();
+            && KubeTime.TryParse(node.Condition("Ready").Text("lastTransitionTime"), out DateTimeOffset since) ? since : Timeline.End;
     }
 
     /// <summary>True if this server's folder of a volume was written after a time, as when only its node's name has changed.</summary>

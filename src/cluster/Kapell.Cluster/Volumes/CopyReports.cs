@@ -6,6 +6,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Volumes;
 
@@ -42,8 +43,8 @@ internal static class CopyReports
     private const string Label = "kapell.io/copies", Namespace = "kube-system";
 
     /// <summary>Lists the newest copy of each volume.</summary>
-    public static IEnumerable<PlacedCopy> Newest(IEnumerable<SavedCopy> copies, string place, DateTimeOffset now) =>
-        copies.GroupBy(static copy => copy.Volume).Select(all => SavedCopy.Best(all, now)).OfType<SavedCopy>()
+    public static IEnumerable<PlacedCopy> Newest(IEnumerable<SavedCopy> copies, string place) =>
+        copies.GroupBy(static copy => copy.Volume).Select(all => SavedCopy.Best(all, Timeline.End)).OfType<SavedCopy>()
             .Select(copy => new PlacedCopy(copy.Volume, place, copy.Time));
 
     /// <summary>The text of a server's report, with a line for each copy.</summary>

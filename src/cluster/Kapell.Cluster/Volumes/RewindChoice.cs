@@ -2,6 +2,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Volumes;
 
@@ -14,7 +15,7 @@ internal sealed class RewindChoice(IReadOnlyList<SavedCopy> all, DateTimeOffset 
     /// <summary>True takes each claim's last copy, even if it is not whole.</summary>
     public bool AcceptsDamage { get; init; }
 
-    private string Until => $"from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before";
+    private string Until => at == Timeline.End ? "" : $" from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before";
 
     /// <param name="group">The group of the first claim.</param>
     /// <param name="isAlone">True allows leaving some of the group out.</param>
@@ -43,7 +44,7 @@ internal sealed class RewindChoice(IReadOnlyList<SavedCopy> all, DateTimeOffset 
         foreach (LocalClaim claim in claims)
         {
             SavedCopy copy = SavedCopy.Best(CopiesOf(claim), at) ?? throw new UpException(
-                $"this server has no copy of {claim.Name} {Until}", "choose a later moment, or a server that kapell volumes names. For "
+                $"this server has no copy of {claim.Name}{Until}", "choose a later moment, or a server that kapell volumes names. For "
                     + "backups elsewhere, or a claim that was created anew: kapell restore SOURCE --at TIME --only "
                     + claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal));
             last[claim] = AcceptsDamage ? copy.Newer ?? copy : copy;
@@ -55,7 +56,7 @@ internal sealed class RewindChoice(IReadOnlyList<SavedCopy> all, DateTimeOffset 
         }
 
         SavedCopy[] together = SavedCopy.Together([.. claims.Select(CopiesOf)], at)
-            ?? throw new UpException($"this server has no whole copies of {NamesOf(claims, " and ")} of one moment, {Until}",
+            ?? throw new UpException($"this server has no whole copies of {NamesOf(claims, " and ")} of one moment{Until}",
                 $"choose another moment; --{ClusterBackup.AcceptDamageFlag} takes the last copy of each");
         return claims.Zip(together).ToDictionary();
     }

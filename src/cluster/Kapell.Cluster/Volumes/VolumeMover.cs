@@ -37,7 +37,7 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
                 + $"volumes/{claim.Volume}; anything later that only the disk of {claim.Node} has is lost",
             var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
-                + copy.OfferOther(claim.Name, now),
+                + (copy.Damage is null ? copy.OfferOther(claim.Name, now) : $". Its newest copy is DAMAGED: {copy.Damage}"),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
             $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
         .Concat(WarnOfMix());
@@ -96,7 +96,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
         }
 
-        CopyChoice choice = new(client, layout, _lost, time);
+        CopyChoice choice = new(client, layout, _lost, time) { Progress = Progress };
         long bytes = 0;
         foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
         {

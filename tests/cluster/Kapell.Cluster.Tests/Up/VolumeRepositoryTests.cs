@@ -524,6 +524,53 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task The_newest_copy_is_the_last_one_made_also_after_the_clock_was_set_back()
+    {
+        await _server.StartAsync();
+        Write("table", 1);
+        string phrase = BackupPhrase.Ensure(Layout);
+        BlobId tree = ClusterBackup.ReadLinks(await SaveAsync(), phrase)["pvc-a"].Tree;
+        SavedCopy CopyAfter(TimeSpan jump)
+        {
+            _clock.Jump(jump);
+            using (VolumeRepository repository = new(Layout, phrase, _clock, None))
+            {
+                repository.AddSnapshot(tree, "pvc-a", "one", [], backup: null);
+            }
+
+            return SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), Storage.Backups.Timeline.End)!;
+        }
+
+        SavedCopy ahead = CopyAfter(TimeSpan.FromHours(2)), last = CopyAfter(TimeSpan.FromHours(-1));
+
+        Assert.True(last.Time < ahead.Time);
+        Assert.EndsWith("by a clock that was ahead", ahead.Describe(_clock.GetUtcNow()), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(0, 0)]
+    [InlineData(1, 1)]
+    [InlineData(3, 4)]
+    [InlineData(19, 19)]
+    [InlineData(20, null)]
+    public void A_lost_nodes_claim_gets_a_copy_that_can_be_read(int damaged, int? minutesAgo)
+    {
+        DateTimeOffset now = _clock.GetUtcNow();
+        SavedCopy[] copies = [.. Enumerable.Range(0, 20).Select(i => SavedCopy.Empty with { Time = now.AddMinutes(-i) })];
+        SavedCopy Choose() => SavedCopy.Readable(copies, now,
+            copy => copy.Time > now.AddMinutes(-damaged) ? throw new InvalidDataException("a block") : copy.Read(""))!;
+
+        if (minutesAgo is { } age)
+        {
+            Assert.Equal((now.AddMinutes(-age), damaged > 0 ? "a block" : null), (Choose().Time, Choose().Damage));
+        }
+        else
+        {
+            Assert.Throws<InvalidDataException>(Choose);
+        }
+    }
+
+    [Fact]
     public async Task The_size_of_a_copy_leaves_out_holes_and_second_names()
     {
         await _server.StartAsync();
