@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -123,6 +124,11 @@ internal sealed class ServerRole : MachineRole
             if (Options.ShareKubeconfig is { } share)
             {
                 yield return new("user", "KubeconfigNotRenewed", Period, share);
+            }
+
+            if (Options.Runs("cni") && _nodes.Gateway(Plan.PodRange) is not null)
+            {
+                yield return new("range", "PodRangeNotFollowed", 2 * Period, FollowRangeAsync) { IsExclusive = true };
             }
 
             if (!Options.Marks.IsEmpty)
@@ -396,6 +402,52 @@ internal sealed class ServerRole : MachineRole
             await node.RegisterAsync(own, Plan.NodeAddress, stopping);
             return null;
         }, stopping);
+    }
+
+    /// <summary>Restarts the pods in another range if the Node has got one, as after it was deleted.</summary>
+    private async Task FollowRangeAsync(CancellationToken stopping)
+    {
+        if (await FindRangeAsync(stopping) is not { } range || range == Plan.PodRange)
+        {
+            return;
+        }
+
+        Parts.Say($"the cluster has given this node the pod CIDR {range} instead of {Plan.PodRange}, so its pods start again");
+        await Parts.HoldAsync(IsOfNode); // or the kubelet would start the pods in the former range again
+        try
+        {
+            await _nodes.MoveAsync(range, stopping);
+            PrivateFile.WritePublic(Layout.PodRangeFile, Encoding.ASCII.GetBytes(range + "\n"));
+            Plan = new ComponentPlan(Options, Layout, Plan.NodeAddress, Plan.PodNetwork, range) { BalancerPort = Plan.BalancerPort };
+        }
+        finally
+        {
+            Parts.Release(IsOfNode);
+        }
+
+        if (Options.Runs("dns") && _nodes.Gateway(range) is { } gateway)
+        {
+            _nodes.KeepNames(Plan.StandbyDns());
+            await Server.EnsureAsync(client => ClusterDns.EnsureAsync(client, Options.ServiceCidr, gateway, stopping), stopping);
+        }
+
+        static bool IsOfNode(string part) => part is not ("etcd" or "apiserver");
+    }
+
+    /// <returns>The Node's pod CIDR; null also if the API does not answer, which <c>kapell status</c> finds by itself.</returns>
+    private async Task<string?> FindRangeAsync(CancellationToken stopping)
+    {
+        try
+        {
+            // The duty of the store waits for this one's turn to end.
+            KubeObject? node = await Api.UseAsync(client => client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping)
+                .WaitAsync(TimeSpan.FromSeconds(3), Time, stopping));
+            return NodeRange.RangeOf(node?.ToNode());
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return null;
+        }
     }
 
     private async Task StartControlPlaneAsync(CancellationToken stopping)

@@ -47,6 +47,7 @@ public sealed class TwoNodeTests
         await ServicesLeadToBothAsync(server, node, one);
         await LocalTrafficPolicyHoldsAsync(server, one, two);
         await TheNetworkComesBackAsync(server, node, two);
+        await AClosedTunnelIsNamedAsync(server, node);
         await APodRestartsForAResizeAsync(server);
         await AVolumeLiesOnItsNodeAsync(server, node);
         await ADeletedClaimReturnsWithItsFilesAsync(server, node);
@@ -59,6 +60,8 @@ public sealed class TwoNodeTests
 
         await TheNodeReturnsBeforeItsServerAsync(lab, node);
         await ThePodsFollowANewRangeAsync(server, node);
+        await TheServersPodsFollowANewRangeAsync(server, node);
+        await DeletedObjectsOfTheClusterAreNamedAsync(server);
         await ALostContainerEndsBeforeItsSuccessorStartsAsync(server, node);
         await server.RunAsync("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --force");
         await DownEndsEveryProcessWithoutContainerdAsync(server, node);
@@ -80,6 +83,44 @@ public sealed class TwoNodeTests
         await server.ApplyAsync($"apiVersion: v1\nkind: Node\nmetadata: {{name: node1}}\nspec: {{podCIDR: {prefix}0/24}}");
         await node.RunAsync("kill -CONT $(cat /var/lib/kapell/kapell.pid)");
         await server.UntilAsync("^web-", $"pod=$({Address} | grep -F {prefix}) && curl -sm 3 --noproxy '*' $pod/name");
+    }
+
+    private static async Task TheServersPodsFollowANewRangeAsync(Shell server, Shell node)
+    {
+        const string Address = "kubectl get pods -l app=web --field-selector=spec.nodeName=server -ojsonpath={..podIP}";
+        string range = await server.RunAsync("kubectl get node server -ojsonpath={.spec.podCIDR}");
+        string prefix = string.Join('.', range.Split('.')[..2]) + ".78.";
+
+        // The kubelet may register again between the two requests.
+        await server.UntilAsync("kubectl delete node server --ignore-not-found; "
+            + $"printf 'apiVersion: v1\\nkind: Node\\nmetadata: {{name: server}}\\nspec: {{podCIDR: {prefix}0/24}}' | kubectl create -f -");
+        await server.UntilAsync("^web-", $"pod=$({Address} | grep -F {prefix}) && curl -sm 3 --noproxy '*' $pod/name");
+        await node.UntilAsync("^web-", $"curl -sm 3 --noproxy '*' {await server.RunAsync(Address)}/name");
+    }
+
+    private static async Task AClosedTunnelIsNamedAsync(Shell server, Shell node)
+    {
+        await node.RunAsync("nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; "
+            + "add rule inet wall in udp dport 8472 drop'");
+        await server.UntilRefusesAsync(@"node1 answers, but its pods cannot be reached from here\s+next: open UDP", "kapell status");
+        await node.RunAsync("nft delete table inet wall");
+        await server.UntilAsync("kapell status");
+    }
+
+    private static async Task DeletedObjectsOfTheClusterAreNamedAsync(Shell server)
+    {
+        await server.RunAsync("kubectl create ingress site --rule=/=web:80 && kubectl delete ingressclass/kapell storageclass/local-path");
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: waits},
+              spec: {storageClassName: local-path, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+            """);
+        await server.RunAsync("kubectl -n kube-system delete service kube-dns");
+        await server.RefusesAsync("(?s)kube-dns was deleted.*default/site is not served.*default/waits gets no volume", "kapell status");
+
+        string next = Regex.Match((await server.TryAsync("kapell status")).Output, "creates it again: (.*)").Groups[1].Value;
+        await server.RunAsync(next + " --detach");
+        await server.UntilAsync("kapell status");
+        await server.RunAsync("kubectl delete ingress/site pvc/waits");
     }
 
     private static async Task WrongJoinsAreRefusedAsync(Shell server, Shell node)

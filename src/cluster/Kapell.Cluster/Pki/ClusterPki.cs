@@ -305,13 +305,16 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         {
             try
             {
-                using X509Certificate2 leaf = X509Certificate2.CreateFromPem(File.ReadAllText(file));
+                // Components read the certificate's copy in the key's file.
+                string pem = File.ReadAllText(file);
+                (string copy, string keyPem) = KeyPairFiles.Read(layout, name);
+                using X509Certificate2 leaf = X509Certificate2.CreateFromPem(pem);
                 string[] have = CertificateNames.Of(leaf);
                 CertificateSubject subject = CertificateSubject.Of(leaf);
                 bool sameSubject = subject.CommonName == facts.CommonName && subject.Organizations.SequenceEqual(facts.Groups)
                     && CertificateAuthority.UseOf(leaf) == facts.Use;
                 bool soon = IsEarly(leaf) || leaf.NotAfter.ToUniversalTime() <= (time.GetUtcNow() + RenewBefore).UtcDateTime;
-                if (sameSubject && !soon && HasKey(leaf, File.ReadAllText(layout.PkiFile(name + ".key"))) && authority.Accepts(leaf)
+                if (sameSubject && !soon && copy == pem && HasKey(leaf, keyPem) && authority.Accepts(leaf)
                     && facts.AlternativeNames.All(have.Contains))
                 {
                     return;

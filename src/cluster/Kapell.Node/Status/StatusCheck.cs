@@ -159,7 +159,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
         else if (ours)
         {
-            await CheckObjectsAsync(api, ready, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
+            await CheckObjectsAsync(api, ready, runs: part => !isSimulated && !ready.Disabled.Contains(part));
             await CheckWebhooksAsync(ready);
             await CheckSecretsAsync(ready);
             await CheckCopiesAsync(ready);
@@ -217,7 +217,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private async Task CheckObjectsAsync(ClusterClient api, ReadyState ready, bool hasDns)
+    private async Task CheckObjectsAsync(ClusterClient api, ReadyState ready, Func<string, bool> runs)
     {
         JsonObject[]? nodes = await ListAsync(api, "/api/v1/nodes");
         if (nodes is not null)
@@ -230,11 +230,22 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             Add("nodes", "cannot be listed", healthy: false);
         }
 
-        Add("DNS", hasDns ? (await ClusterDns.CustomFaultsAsync(api, default)).Select(VisibleText.Line) : []);
+        Add("DNS", runs("dns") ? (await ClusterDns.CustomFaultsAsync(api, default)).Select(VisibleText.Line) : []);
         JsonObject[]? pods = await ListAsync(api, "/api/v1/pods");
         Report.Pods = CountPhases("pods", pods);
         await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
         await CheckSandboxesAsync(api, ready, pods ?? []);
+        string folder = NamedCluster.FlagOf(layout), again = $"kapell down --keep-containers {folder}; kapell up {folder}";
+        List<ProblemException> missing = await new MissingObjects(path => ListAsync(api, path))
+            .FindAsync(part => runs(part) && !ready.NoNode, ready.ServiceCidr, $"a start creates it again: {again}");
+        Add("objects", missing.Select(ProblemException.Show), healthy: false);
+        if (runs("routes") && runs("cni") && !ready.NoNode)
+        {
+            ProblemException[] cutOff = await new TunnelCheck(target => TunnelCheck.AnswersAsync(target, AnswersWithin, time)).FindAsync(
+                (nodes ?? []).Select(KubeObject.From).Where(node => node.Name != ready.NodeName), (pods ?? []).Select(KubeObject.From));
+            Add("tunnel", cutOff.Select(ProblemException.Show), healthy: false);
+        }
+
         if (IsOn("hosting"))
         {
             Report.HostedClusters = CountPhases("hosted", await ListAsync(api, "/apis/kapell.io/v1alpha1/clusters"));

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
@@ -50,7 +51,7 @@ internal sealed class ControllerClients(
                 ClientCertificate = null, Username = "", Password = "", BearerTokenFile = "", BearerToken = "",
                 BearerTokenSource = () => _tokens[name].Text, Impersonate = null, Exec = null,
             };
-            return new KubeClient(own, _accountTransport, time, logs);
+            return new KubeClient(own, new RefusalHandler(_accountTransport, () => MakeDue(name)), time, logs);
         });
     }
 
@@ -81,6 +82,12 @@ internal sealed class ControllerClients(
 
         _rootTransport.Dispose();
         _accountTransport.Dispose();
+    }
+
+    private void MakeDue(string name)
+    {
+        (string Text, DateTimeOffset AskedAt) token = _tokens[name];
+        _tokens.TryUpdate(name, (token.Text, DateTimeOffset.MinValue), token);
     }
 
     private async Task TokenAsync(string name, CancellationToken cancellation)
@@ -134,6 +141,21 @@ internal sealed class ControllerClients(
             // The namespace kube-system may not exist yet in a new cluster.
             Log.Trouble(_log, key.Name, "its service account could not be made yet: " + ExceptionText.Of(e));
             await time.DelayAsync(RetryPause, cancellation);
+        }
+    }
+
+    /// <summary>Notes a refused token, as after its account was deleted. The inner handler is shared, so this is never disposed.</summary>
+    private sealed class RefusalHandler(HttpMessageHandler inner, Action refused) : DelegatingHandler(inner)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
+            if (response.StatusCode == HttpStatusCode.Unauthorized)
+            {
+                refused();
+            }
+
+            return response;
         }
     }
 }

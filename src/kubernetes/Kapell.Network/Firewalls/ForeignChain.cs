@@ -58,7 +58,8 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
         string from = IsOfIptables ? $"{insert} -i {pods.Bridge} -j ACCEPT; {insert} -i {pods.Tunnel} -j ACCEPT"
             : $"{insert} iifname {ends} accept";
         const string Answers = "-m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT";
-        string back = Hook == "input" ? ""
+        string port = IsOfIptables ? $"-p udp --dport {pods.VxlanPort} -j ACCEPT" : $"udp dport {pods.VxlanPort} accept";
+        string back = Hook == "input" ? $"; {insert} {port}"
             : IsOfIptables ? $"; {insert} -o {pods.Bridge} {Answers}; {insert} -o {pods.Tunnel} {Answers}"
             : $"; {insert} oifname {ends} ct state established,related accept; {insert} oifname {ends} ct status dnat accept";
         string what = Hook == "input" ? "pods may reach neither names nor the API server"

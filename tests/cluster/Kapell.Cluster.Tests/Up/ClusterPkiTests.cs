@@ -61,6 +61,19 @@ public sealed class ClusterPkiTests : IDisposable
         Assert.Equal(["apiserver"], Ensure());
     }
 
+    [Fact]
+    public void A_flipped_bit_in_the_certificate_inside_a_keys_file_is_mended()
+    {
+        Ensure();
+        byte[] damaged = Leaf("scheduler").RawData;
+        damaged[^3] ^= 1;
+        string key = KeyPairFiles.Read(_layout, "scheduler").Key;
+        File.WriteAllText(_layout.PkiFile("scheduler.key"), key + PemEncoding.WriteString("CERTIFICATE", damaged));
+
+        Assert.Equal(["scheduler"], Ensure());
+        Assert.Empty(Ensure());
+    }
+
     [Theory]
     [InlineData(3000, true)]
     [InlineData(3000, false)]

@@ -1,6 +1,7 @@
 using System.Net;
 using Kapell.Client;
 using Kapell.Controllers.Running;
+using Kapell.Machinery;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -24,6 +25,48 @@ public sealed class ControllerClientsTests
         await issuer.Third.Task.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => renewing);
+    }
+
+    [Fact]
+    public async Task A_refused_token_is_replaced_before_it_expires()
+    {
+        using Forgetful server = new();
+        RestConfig config = new() { Server = new Uri("https://a") };
+        FakeTimeProvider time = new();
+        using ControllerClients clients = new(config, serviceAccounts: true, time, NullLoggerFactory.Instance, _ => server);
+        using CancellationTokenSource stop = new();
+        KubeClient client = clients.For("job-controller");
+        await clients.PrepareAsync(stop.Token);
+        await Assert.ThrowsAsync<StatusException>(() => client.GetAsync(Resources.Jobs, new ObjectKey("a", "b"), stop.Token));
+
+        Task renewing = clients.RunAsync(stop.Token);
+        await server.Second.Task.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => renewing);
+    }
+
+    /// <summary>Issues tokens, and accepts none.</summary>
+    private sealed class Forgetful : HttpMessageHandler
+    {
+        private int _issued;
+
+        public TaskCompletionSource Second { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            if (request.Method == HttpMethod.Get)
+            {
+                return Task.FromResult(new HttpResponseMessage(HttpStatusCode.Unauthorized));
+            }
+
+            if (++_issued == 2)
+            {
+                Second.SetResult();
+            }
+
+            StringContent token = new("""{"status":{"token":"t"}}""");
+            return Task.FromResult(new HttpResponseMessage(HttpStatusCode.Created) { Content = token });
+        }
     }
 
     /// <summary>Issues tokens. The clock jumps by a day while the second one is on its way.</summary>

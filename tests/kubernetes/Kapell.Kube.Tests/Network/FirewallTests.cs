@@ -56,6 +56,7 @@ public sealed class FirewallTests
         "nft insert rule ip mine x iifname { kap1, vxk1 } accept; nft insert rule ip mine x oifname { kap1, vxk1 } ct state")]
     [InlineData("forward", "accept", "ip", "tcp dport 22 accept\nreject with icmpx admin-prohibited", "neither each other nor services")]
     [InlineData("input", "drop", "inet", "", "neither names nor the API server")]
+    [InlineData("input", "drop", "inet", "", "; nft insert rule inet mine x udp dport 8472 accept")]
     [InlineData("forward", "accept", "ip", "tcp dport 22 drop", null)]
     [InlineData("forward", "drop", "ip", "ip saddr 10.244.0.0/16 accept", null)]
     [InlineData("forward", "drop", "ip6", "", null)]

@@ -1,0 +1,50 @@
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Objects;
+
+/// <summary>
+/// Finds the objects that a start creates, a user has deleted, and something still needs. A running cluster does not create them again,
+/// because the user may be replacing them.
+/// </summary>
+/// <param name="list">Lists the objects at a path; null if that fails.</param>
+internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
+{
+    private const string Networking = "/apis/networking.k8s.io/v1/";
+
+    /// <param name="runs">True for the name of a part that is switched on.</param>
+    /// <param name="serviceCidr">Null if the running server is too old to tell it.</param>
+    /// <param name="next">The command that starts the server again.</param>
+    public async Task<List<ProblemException>> FindAsync(Func<string, bool> runs, string? serviceCidr, string next)
+    {
+        List<string> faults = [];
+        if (runs("dns") && serviceCidr is not null && await LacksAsync("/api/v1/namespaces/kube-system/services", "kube-dns")
+            && await list("/api/v1/services") is { } services
+            && !services.Any(service => service["spec"].Text("clusterIP") == ClusterDns.Address(serviceCidr)))
+        {
+            faults.Add("the Service kube-system/kube-dns was deleted, so pods can look up no name");
+        }
+
+        if (runs("ingress") && await LacksAsync(Networking + "ingressclasses", "kapell")
+            && (await list(Networking + "ingresses"))?.FirstOrDefault(IsOfOwnClass) is { } site)
+        {
+            faults.Add($"the IngressClass kapell was deleted, so the Ingress {KubeObject.From(site).Key} is not served");
+        }
+
+        if (runs("local-path") && await LacksAsync("/apis/storage.k8s.io/v1/storageclasses", "local-path")
+            && (await list("/api/v1/persistentvolumeclaims"))?.FirstOrDefault(WaitsForLocalPath) is { } claim)
+        {
+            faults.Add($"the StorageClass local-path was deleted, so the claim {KubeObject.From(claim).Key} gets no volume");
+        }
+
+        return faults.ConvertAll(fault => new ProblemException(fault, next));
+    }
+
+    private static bool IsOfOwnClass(JsonObject ingress) => ingress["spec"].Text("ingressClassName") == "kapell";
+
+    private static bool WaitsForLocalPath(JsonObject claim) =>
+        claim["spec"].Text("storageClassName") == "local-path" && claim["spec"].Text("volumeName").Length == 0;
+
+    private async Task<bool> LacksAsync(string path, string name) => await list($"{path}?fieldSelector=metadata.name%3D{name}") is [];
+}
