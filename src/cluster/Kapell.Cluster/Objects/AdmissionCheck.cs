@@ -17,6 +17,8 @@ internal static class AdmissionCheck
     /// <summary>The words before the webhook's name in upstream's message. The API has no reason for this error.</summary>
     public const string Failure = "failed calling webhook";
 
+    private const string TimedOut = "the cluster's own writes time out";
+
     /// <summary>Pod Security refuses a pod before a validating webhook is called, but not this one.</summary>
     private const string RestrictedPod = """
         {"containers": [{"name": "c", "image": "busybox", "securityContext": {"runAsNonRoot": true, "allowPrivilegeEscalation": false,
@@ -77,6 +79,13 @@ internal static class AdmissionCheck
                 dead.Add(hook.Problem($"the controllers lose their Lease, whose renewal takes {renewal.TotalSeconds:0} s. The webhook "
                     + $"{hook.Name} is called for it"));
             }
+        }
+
+        // The error of a request that several silent webhooks have delayed names none of them.
+        if (dead.Count == 0 && errors.Contains(TimedOut) && hooks.MaxBy(static hook => hook.Json.Long("timeoutSeconds")) is { } slowest)
+        {
+            dead.Add(slowest.Problem($"{TimedOut}. Of the webhooks, {slowest.Name} may wait longest; kapell logs apiserver names "
+                + "those that do not answer"));
         }
 
         return dead;
@@ -200,13 +209,17 @@ internal static class AdmissionCheck
         return labels;
     }
 
-    /// <returns>Null unless the request ends with an internal error.</returns>
+    /// <returns>Null unless the request ends with an internal error, or times out.</returns>
     private static async Task<string?> ErrorOfAsync(Task request)
     {
         try
         {
             await request;
             return null;
+        }
+        catch (Exception e) when (e is TimeoutException or StatusException { Code: 504 })
+        {
+            return TimedOut;
         }
         catch (StatusException e)
         {

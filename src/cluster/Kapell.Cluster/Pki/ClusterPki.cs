@@ -144,7 +144,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             return;
         }
 
-        if (isNew && earlier.Length > 0 && HasPeers)
+        if (isNew && HasPeers)
         {
             throw new UpException($"{keyFile} is missing", CopyFromPeer("sa.key"));
         }
@@ -259,7 +259,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             return new AuthorityFiles(CertificateAuthority.Load(own, key, time), trusted, LinkTo(name, own));
         }
 
-        if (own is null && (File.Exists(certificateFile) || File.Exists(keyFile)) && HasPeers)
+        if (own is null && HasPeers && (name is "ca" or "etcd-ca" || File.Exists(certificateFile) || File.Exists(keyFile)))
         {
             key.Dispose();
             throw new UpException($"{certificateFile} or its key is missing or damaged", CopyFromPeer($"{name}.crt and {name}.key"));

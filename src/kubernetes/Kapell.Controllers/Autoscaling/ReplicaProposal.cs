@@ -136,7 +136,10 @@ internal static class ReplicaProposal
         }
 
         bool isUnready = ready.Text("status") == "False";
-        return started + options.CpuInitialization > now ? isUnready || metric.Time < changed + metric.Window
+
+        // A start far in the future is from a clock that has been set back since.
+        return started + options.CpuInitialization > now && started - now < options.CpuInitialization
+            ? isUnready || metric.Time < changed + metric.Window
             : isUnready && started + options.InitialReadiness > changed;
     }
 }

@@ -48,6 +48,9 @@ public sealed class ClusterPkiTests : IDisposable
 
         File.WriteAllText(file, intact);
         Assert.Empty(Ensure());
+
+        Array.ForEach(Directory.GetFiles(_layout.Pki, name.Split('.')[0] + ".*"), File.Delete);
+        Assert.Matches($"^copy .*{name}.* of another server", Assert.Throws<UpException>(() => Ensure()).NextStep);
     }
 
     [Fact]

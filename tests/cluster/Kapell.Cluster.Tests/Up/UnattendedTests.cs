@@ -133,6 +133,24 @@ public sealed class UnattendedTests
     }
 
     [Fact]
+    public async Task Silent_webhooks_that_may_fail_but_together_outlast_a_request_are_named()
+    {
+        using TcpListener silent = new(IPAddress.Loopback, Ports.Next());
+        silent.Start();
+        string Webhook(string kind, int seconds) => $$"""
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: {{kind}}WebhookConfiguration, metadata: {name: silent},
+             webhooks: [{name: silent.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: Ignore,
+               timeoutSeconds: {{seconds}}, clientConfig: {url: "https://{{silent.LocalEndpoint}}/"},
+               rules: [{apiGroups: [apps], apiVersions: [v1], operations: [CREATE], resources: [replicasets]}]}]}
+
+            """;
+        ProblemException slow = await FindOneAsync(Webhook("Mutating", 29) + Webhook("Validating", 30));
+
+        Assert.StartsWith("kubectl delete validatingwebhookconfiguration silent;", slow.NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_policy_that_stops_the_scheduler_is_named()
     {
         ProblemException denied = await FindOneAsync("""

@@ -29,6 +29,17 @@ public sealed class ReplicaProposalTests
     }
 
     [Fact]
+    public void A_pod_that_a_wrong_clock_has_dated_in_the_future_counts()
+    {
+        KubeObject pod = YamlObject.Of("""
+            {metadata: {name: a}, status: {phase: Running, startTime: "2028-01-01T00:00:00Z",
+              conditions: [{type: Ready, status: "True", lastTransitionTime: "2028-01-01T00:00:00Z"}]}}
+            """);
+        Dictionary<string, PodMetric> metrics = new() { ["a"] = Pods("900").Item2.Values.Single() };
+        Assert.Equal(3, ReplicaProposal.For(1, [pod], metrics, 300, null, isCpu: true, Usual, Now, new()).Replicas);
+    }
+
+    [Fact]
     public void Without_any_metrics_nothing_is_proposed()
     {
         (KubeObject[] pods, Dictionary<string, PodMetric> metrics) = Pods("- unready");
