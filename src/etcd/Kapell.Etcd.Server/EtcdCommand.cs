@@ -334,6 +334,10 @@ public static class EtcdCommand
         if (!host.Ended.IsCompleted)
         {
             await LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
+            if (!options.UnsafeNoFsync && (listening is not null || options.Embedding is not null))
+            {
+                await files.BeforeStoppingAsync(host, values.Copies);
+            }
         }
 
         await ending.CancelAsync();

@@ -7,13 +7,14 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Hosting;
 
 /// <summary>
-/// Verifies the checkpoint and the log once a day, after any other damage, and when the member becomes the only voter. A running
+/// Verifies the checkpoint and the log once a day, after any other damage, and when the only voter begins or stops. A running
 /// member has their content in memory, so a new checkpoint repairs them; its next start would fail.
 /// </summary>
 internal sealed class FileScrubber(IDisk disk, ReplicaSettings settings, TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan Every = TimeSpan.FromDays(1), Rest = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan RetryMin = TimeSpan.FromSeconds(2), RetryMax = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan StopPause = TimeSpan.FromSeconds(1), StopDelayMax = TimeSpan.FromSeconds(10);
 
     private readonly DamageSignal _signal = new(time);
     private volatile string? _damagedFile;
@@ -37,6 +38,25 @@ internal sealed class FileScrubber(IDisk disk, ReplicaSettings settings, TimePro
             }
 
             await Task.Delay(Rest, time, stopping); // Each of many damaged values wakes this loop.
+        }
+    }
+
+    /// <summary>Repairs the files of the only voter before it stops: no majority could replace it if its next start found damage.</summary>
+    public async Task BeforeStoppingAsync(ReplicaHost host, DamagedCopies copies)
+    {
+        using CancellationTokenSource late = new(StopDelayMax, time);
+        try
+        {
+            bool isOnlyVoter = await host.Shared.OwnAsync(
+                static replica => replica.Raft.ConfState.Voters.All(voter => voter == replica.Raft.Id), late.Token);
+            while (isOnlyVoter && !await Task.Run(() => Verify(host, copies)).WaitAsync(late.Token))
+            {
+                await Task.Delay(StopPause, time, late.Token);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or TimeoutException)
+        {
+            ServerLog.Notice(logger, "the member stops before its files are verified");
         }
     }
 

@@ -231,6 +231,25 @@ public sealed class DamagedObjectTests
         Assert.Contains(refusal.NextStep, await RunAsync(server, 3, "status"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_only_voter_repairs_its_log_before_it_stops()
+    {
+        await using LoopbackServer server = new();
+        server.Options = server.Options with { Durable = true };
+        await server.StartAsync();
+        foreach (string name in (string[])["victim", "later", "last"])
+        {
+            await server.CreateMapAsync(name, 1000);
+        }
+
+        FlipBit(server, "/default/victim", "*.wal");
+        await server.StopAsync();
+        await server.StartAsync();
+
+        Assert.Equal("victim", (await server.Client.GetAsync(Resources.ConfigMaps, new ObjectKey("default", "victim"), None)).Name);
+        Assert.NotEmpty(Directory.GetFiles(Path.Combine(server.Layout.Etcd, "member", "snap", "damaged")));
+    }
+
     private static async Task<UpException> UnrepairedAsync(LoopbackServer server) => Assert.IsType<UpException>(await Wait.ForAsync(
         () => Record.ExceptionAsync(() => server.Role.Damage.RunAsync(None)).AsTask(), static fault => fault is not null));
 
