@@ -134,7 +134,7 @@ public sealed class VolumeMoveTests
             Undo + " --files=newest --dry-run");
         await server.RunAsync("cd /var/lib/kapell/volumes && mv ../aside $(cat /tmp/log) && rm -r $(dirname .deleted/*/mark)");
 
-        await server.RefusesAsync("has kept only the files of default/log-db-0", Undo);
+        await server.RefusesAsync("(?s)has kept only the files of default/log-db-0.*rows-db-0 .*could make a node erase", Undo);
         await server.SaysAsync("^0$", "kubectl get statefulsets -o name | wc -l");
         await server.RunAsync(Undo + " --files=backup");
         await server.UntilAsync("^server true$", Place);

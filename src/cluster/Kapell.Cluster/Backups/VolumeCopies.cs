@@ -16,6 +16,12 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
+    /// <summary>The folder of the repository of the copy's recovery phrase.</summary>
+    public string Repository { get; init; } = "";
+
+    /// <summary>The number of recovery phrases that have followed the copy's own. Each has an <see cref="Order"/> of its own.</summary>
+    public int LaterPhrases { get; init; }
+
     /// <summary>See <see cref="Snapshot.Order"/>.</summary>
     public long Order { get; init; } = Time.UtcTicks;
 
@@ -62,22 +68,34 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     {
         SavedCopy[] past = [.. copies.Where(copy => copy.Time <= at).OrderByDescending(copy => (copy.IsWhole, copy.RankFor(at)))];
         string? damage = null;
-
-        // Copies in a row share a damaged block, and each try may read a whole volume. So the steps grow.
-        foreach (SavedCopy copy in past.Where((_, i) => i == 0 || int.IsPow2(i) || i == past.Length - 1))
+        bool IsIntact(int index)
         {
             try
             {
-                _ = VolumeCopies.BytesOf(read(copy), CancellationToken.None);
-                return damage is null ? Best(past, at) : copy with { Damage = damage };
+                _ = VolumeCopies.BytesOf(read(past[index]), CancellationToken.None);
+                return true;
             }
             catch (Exception e) when (TreeArchive.IsFault(e))
             {
                 damage ??= e.Message;
+                return false;
             }
         }
 
-        return damage is null ? null : throw new InvalidDataException(damage);
+        if (past.Length == 0 || IsIntact(0))
+        {
+            return Best(past, at);
+        }
+
+        // Copies in a row share a damaged block, and each try may read a whole volume. So the steps grow, and then shrink again.
+        (int damaged, int intact) = (0, past.Length);
+        while (intact - damaged > 1)
+        {
+            int next = intact < past.Length ? (damaged + intact) / 2 : Math.Min((2 * damaged) + 1, past.Length - 1);
+            (damaged, intact) = IsIntact(next) ? (damaged, next) : (next, intact);
+        }
+
+        return intact < past.Length ? past[intact] with { Damage = damage } : throw new InvalidDataException(damage);
     }
 
     /// <summary>Chooses the newest whole copies up to a time that were made together.</summary>
@@ -116,7 +134,7 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     public bool IsBeside(SavedCopy other) =>
         Backup == other.Backup && (Backup is not null || (Time - other.Time).Duration() < TimeSpan.FromSeconds(10));
 
-    private long RankFor(DateTimeOffset at) => at == Timeline.End ? Order : Time.UtcTicks;
+    private (int, long) RankFor(DateTimeOffset at) => at == Timeline.End ? (-LaterPhrases, Order) : (0, Time.UtcTicks);
 }
 
 /// <summary>Finds the copies of volumes on this server. It reads each file once. Thread-safe.</summary>
@@ -165,14 +183,20 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
                 byTag[(copy.Volume, SnapshotTags.BackupName + Path.GetFileName(copy.Backup))].MaxBy(static own => own.Order) is { } own
                     ? copy with { Time = own.Time > copy.Time ? own.Time : copy.Time, Order = own.Order, Measure = own.Measure }
                     : copy with { Order = copy.Time > time.GetUtcNow() ? 0 : copy.Order };
-            return [.. backups.Values.SelectMany(static copies => copies).Select(Completed),
-                .. shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy)];
+            string[] folders = Array.ConvertAll(Phrases(), phrase => VolumeRepository.FolderOf(layout, phrase));
+            return [.. backups.Values.SelectMany(static copies => copies).Select(Completed)
+                .Concat(shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy))
+                .Select(copy => copy with { LaterPhrases = folders.TakeWhile(folder => folder != copy.Repository).Count() })];
         }
     }
+
+    /// <summary>The server's recovery phrases, the latest first.</summary>
+    private string[] Phrases() => [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)];
 
     private SavedCopy CopyOf(Snapshot snapshot, string folder, string phrase) =>
         new(snapshot.Volume, snapshot.Time, snapshot.IsWhole(), scratch => ReadSnapshot(folder, phrase, snapshot.Tree, scratch))
         {
+            Repository = folder,
             Order = snapshot.Order,
             IsEmpty = snapshot.Tags.Contains(SnapshotTags.Empty),
             Measure = stopping =>
@@ -211,12 +235,14 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
 
     /// <summary>The volumes of a backup in format 1 have no sections. Only <c>kapell restore</c> reads those.</summary>
     private IEnumerable<SavedCopy> InBackup(FileInfo file) =>
-        from backup in BackupContents.Of([file], [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
+        from backup in BackupContents.Of([file], Phrases(), time)
+        let repository = VolumeRepository.FolderOf(layout, backup.Phrase)
         from row in backup.Volumes.Values
         where row.Offset > 0
         select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
         {
             Backup = backup.File,
+            Repository = repository,
             IsEmpty = !row.HasFiles,
             Measure = stopping => BytesOf(ReadSection(backup, row, layout.DataDir), stopping),
         };

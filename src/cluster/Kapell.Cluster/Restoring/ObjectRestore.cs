@@ -22,6 +22,7 @@ internal sealed class ObjectRestore(
 
     private readonly List<BackupObject> _failed = [];
     private readonly Dictionary<BackupObject, BackupObject> _workloads = new(ReferenceEqualityComparer.Instance); // see RolloutState
+    private readonly HashSet<BackupObject> _kept = new(ReferenceEqualityComparer.Instance); // the claims whose folder a node has kept
     private BackupObject[] _unserved = []; // the selected objects whose definition the live cluster lacks
     private bool _isNewNamespace;
 
@@ -56,8 +57,8 @@ internal sealed class ObjectRestore(
         List<BackupObject> made = [];
         _unserved = await UnservedAsync(stopping);
         await FindRolloutsAsync(stopping);
-        HashSet<BackupObject> kept = await FindKeptClaimsAsync(stopping);
-        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(o => !kept.Contains(o)).ThenBy(o => !_workloads.ContainsKey(o))
+        await FindKeptClaimsAsync(stopping);
+        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(o => !_kept.Contains(o)).ThenBy(o => !_workloads.ContainsKey(o))
             .ThenBy(static o => !o.Owners.Any()))
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
@@ -138,18 +139,15 @@ internal sealed class ObjectRestore(
     }
 
     /// <summary>These claims go first: a node erases their kept folders if the backup's files of another claim fill its disk.</summary>
-    private async Task<HashSet<BackupObject>> FindKeptClaimsAsync(CancellationToken stopping)
+    private async Task FindKeptClaimsAsync(CancellationToken stopping)
     {
-        HashSet<BackupObject> kept = new(ReferenceEqualityComparer.Instance);
         foreach (BackupObject claim in backup.Selected.Where(static o => o.Resource.BuiltIn == "persistentvolumeclaims"))
         {
             if (await claims.HasFolderAsync(claim.Value, stopping))
             {
-                kept.Add(claim);
+                _kept.Add(claim);
             }
         }
-
-        return kept;
     }
 
     private async Task<BackupObject[]> UnservedAsync(CancellationToken stopping)
@@ -203,6 +201,13 @@ internal sealed class ObjectRestore(
         {
             throw new UpException($"the cluster does not serve {custom.Resource.Id.GroupResource}",
                 "install its CustomResourceDefinition first");
+        }
+
+        if (item.Resource.BuiltIn == "persistentvolumeclaims" && !_kept.Contains(item) && claims.IsSaved(item.Value.Spec.Text("volumeName"))
+            && _failed.Find(o => _kept.Contains(o) && WhyLeftOut(o) is null) is { } waiting)
+        {
+            throw new UpException($"its files could make a node erase those that it has kept of {waiting.Title}",
+                $"restore that claim first; or take only this one, with --only {Namespace}/{item.Title}");
         }
 
         bool IsNeeded(BackupObject part) => BackupObjects.BelongsTo(part, item) || (item.Resource.Id == HostedCluster.Resource

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
@@ -58,9 +59,14 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
         }
         catch (InvalidDataException e)
         {
+            string repository = SavedCopy.Best(_copies.Of(claim.Volume), until)?.Repository ?? "";
             throw new UpException($"this server's copies of {claim.Name} are damaged: {e.Message}",
                 $"start {claim.Node}; or try a server that kapell volumes names; or, with a backup or bucket that has its files, remove "
-                    + $"the node, and then kapell restore SOURCE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}");
+                    + $"the node, and then kapell restore SOURCE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}"
+                    + (!Directory.Exists(repository) ? ""
+                        : $". For the intact files, with the recovery phrase as the password: restic -r {ShellText.Quote(repository)} "
+                            + $"restore latest --tag claim:{claim.Name} --target {ShellText.Quote(layout.Volumes)}. Delete the files that "
+                            + "it reports, which are incomplete, and run the same command again with this server as the target"));
         }
     }
 

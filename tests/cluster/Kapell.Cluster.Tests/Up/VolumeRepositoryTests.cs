@@ -541,16 +541,22 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
             return SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), Storage.Backups.Timeline.End)!;
         }
 
-        SavedCopy ahead = CopyAfter(TimeSpan.FromHours(2)), last = CopyAfter(TimeSpan.FromHours(-1));
+        SavedCopy ahead = CopyAfter(TimeSpan.FromHours(20)), last = CopyAfter(TimeSpan.FromHours(-19));
 
         Assert.True(last.Time < ahead.Time);
         Assert.EndsWith("by a clock that was ahead", ahead.Describe(_clock.GetUtcNow()), StringComparison.Ordinal);
+
+        // A new phrase begins a repository that knows nothing of the wrong date.
+        File.Move(Layout.PkiFile(ClusterLayout.PhraseName), Layout.PkiFile(ClusterLayout.FormerPhrasesName));
+        string backup = await SaveAsync();
+        Assert.Equal(backup, SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), Storage.Backups.Timeline.End)!.Backup);
     }
 
     [Theory]
     [InlineData(0, 0)]
     [InlineData(1, 1)]
-    [InlineData(3, 4)]
+    [InlineData(3, 3)]
+    [InlineData(9, 9)]
     [InlineData(19, 19)]
     [InlineData(20, null)]
     public void A_lost_nodes_claim_gets_a_copy_that_can_be_read(int damaged, int? minutesAgo)
