@@ -146,7 +146,9 @@ internal static partial class ClusterRuns
         // Pick a server that runs one of the pods. The scheduler spreads them, so there is one.
         string server = (await stage.InsistQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[*].spec.nodeName}}")).Output
             .Split(' ', StringSplitOptions.TrimEntries).Where(static n => n != "node1").Max(StringComparer.Ordinal) ?? "server2";
-        await stage.RunAsync($"kapell lab exec {server} sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
+
+        // On a busy machine, a killed process holds its lock for a moment.
+        await stage.RunAsync($"kapell lab exec {server} sh -c 'cd /var/lib/kapell; kill -9 $(cat kapell.pid); flock kapell.lock true'");
         await stage.RunAsync($"kapell lab exec {server} kapell up --detach");
         await stage.UntilAsync(server, async () => (await stage.RunQuietlyAsync($"kapell lab exec {server} kapell status")).IsGood);
         string after = (await stage.InsistAsync(Containers)).Output.Trim();
