@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
@@ -32,9 +31,6 @@ internal static class AdmissionCheck
 
     /// <summary>The controller manager and the scheduler give up a renewal of their Leases after this time.</summary>
     private static readonly TimeSpan RenewalMax = TimeSpan.FromSeconds(5);
-
-    /// <summary>Four times the duration of those Leases.</summary>
-    private static readonly TimeSpan LeaseAgeMax = TimeSpan.FromMinutes(1);
 
     public static async Task<List<ProblemException>> FindAsync(RestConfig admin, TimeProvider time, CancellationToken stopping)
     {
@@ -97,8 +93,7 @@ internal static class AdmissionCheck
         foreach (string holder in (string[])["kube-controller-manager", "kube-scheduler"])
         {
             // A rule may refuse the administrator and allow the holder, so only an old Lease counts.
-            if (await client.FindAsync(Resources.Leases, new ObjectKey("kube-system", holder), stopping) is not { } lease
-                || (KubeTime.TryParse(lease.Spec.Text("renewTime"), out DateTimeOffset at) && time.GetUtcNow() - at < LeaseAgeMax))
+            if (await new IdleLeaders(client, time).FindOldLeaseAsync(holder, stopping) is not { } lease)
             {
                 continue;
             }

@@ -12,6 +12,7 @@ namespace Kapell.Cluster.Objects;
 internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
 {
     private const string Networking = "/apis/networking.k8s.io/v1/";
+    private readonly List<ProblemException> _unread = [];
 
     /// <param name="runs">True for the name of a part that is switched on.</param>
     /// <param name="serviceCidr">Null if the running server is too old to tell it.</param>
@@ -20,25 +21,25 @@ internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
     {
         List<string> faults = [];
         if (runs("dns") && serviceCidr is not null && await LacksAsync("/api/v1/namespaces/kube-system/services", "kube-dns")
-            && await list("/api/v1/services") is { } services
+            && await ListAsync("/api/v1/services") is { } services
             && !services.Any(service => service["spec"].Text("clusterIP") == ClusterDns.Address(serviceCidr)))
         {
             faults.Add("the Service kube-system/kube-dns was deleted, so pods can look up no name");
         }
 
         if (runs("ingress") && await LacksAsync(Networking + "ingressclasses", "kapell")
-            && (await list(Networking + "ingresses"))?.FirstOrDefault(IsOfOwnClass) is { } site)
+            && (await ListAsync(Networking + "ingresses"))?.FirstOrDefault(IsOfOwnClass) is { } site)
         {
             faults.Add($"the IngressClass kapell was deleted, so the Ingress {KubeObject.From(site).Key} is not served");
         }
 
         if (runs("local-path") && await LacksAsync("/apis/storage.k8s.io/v1/storageclasses", "local-path")
-            && (await list("/api/v1/persistentvolumeclaims"))?.FirstOrDefault(WaitsForLocalPath) is { } claim)
+            && (await ListAsync("/api/v1/persistentvolumeclaims"))?.FirstOrDefault(WaitsForLocalPath) is { } claim)
         {
             faults.Add($"the StorageClass local-path was deleted, so the claim {KubeObject.From(claim).Key} gets no volume");
         }
 
-        return faults.ConvertAll(fault => new ProblemException(fault, next));
+        return [.. faults.Select(fault => new ProblemException(fault, next)), .. _unread];
     }
 
     private static bool IsOfOwnClass(JsonObject ingress) => ingress["spec"].Text("ingressClassName") == "kapell";
@@ -46,5 +47,17 @@ internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
     private static bool WaitsForLocalPath(JsonObject claim) =>
         claim["spec"].Text("storageClassName") == "local-path" && claim["spec"].Text("volumeName").Length == 0;
 
-    private async Task<bool> LacksAsync(string path, string name) => await list($"{path}?fieldSelector=metadata.name%3D{name}") is [];
+    private async Task<bool> LacksAsync(string path, string name) =>
+        await ListAsync($"{path}?fieldSelector=metadata.name%3D{name}") is [];
+
+    private async Task<JsonObject[]?> ListAsync(string path)
+    {
+        JsonObject[]? objects = await list(path);
+        if (objects is null)
+        {
+            _unread.Add(new($"not checked: {path} cannot be listed", $"kubectl get --raw {ShellText.Quote(path)} says why"));
+        }
+
+        return objects;
+    }
 }

@@ -163,6 +163,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             await CheckWebhooksAsync(ready);
             await CheckSecretsAsync(ready);
             await CheckCopiesAsync(ready);
+            await CheckLeadersAsync(ready);
         }
         else
         {
@@ -235,9 +236,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Report.Pods = CountPhases("pods", pods);
         await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
         await CheckSandboxesAsync(api, ready, pods ?? []);
-        string folder = NamedCluster.FlagOf(layout), again = $"kapell down --keep-containers {folder}; kapell up {folder}";
         List<ProblemException> missing = await new MissingObjects(path => ListAsync(api, path))
-            .FindAsync(part => runs(part) && !ready.NoNode, ready.ServiceCidr, $"a start creates it again: {again}");
+            .FindAsync(part => runs(part) && !ready.NoNode, ready.ServiceCidr, $"a start creates it again: {Restart()}");
         Add("objects", missing.Select(ProblemException.Show), healthy: false);
         if (runs("routes") && runs("cni") && !ready.NoNode)
         {
@@ -276,6 +276,25 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             VisibleText.Line($"a pod on {broken.Node} gets no network: {broken.Message}")
                 + "\n  next: on that machine, install the CNI plugins again; Debian's package is containernetworking-plugins"),
             healthy: false);
+    }
+
+    private string Restart() => $"kapell down --keep-containers {NamedCluster.FlagOf(layout)}; kapell up {NamedCluster.FlagOf(layout)}";
+
+    /// <summary>A full store or a dead webhook stops the leaders too, and needs another command than a restart.</summary>
+    private async Task CheckLeadersAsync(ReadyState ready)
+    {
+        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        try
+        {
+            if (Report.IsHealthy && await new IdleLeaders(admin, time).FindAsync(Restart(), default) is { } idle)
+            {
+                Add("leader", ProblemException.Show(idle), healthy: false);
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, default))
+        {
+            Add("leader", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
+        }
     }
 
     private string ResetAdvice(string node, ReadyState ready)

@@ -14,7 +14,6 @@ public sealed class WorkQueue<TKey> : IDisposable
     where TKey : notnull
 {
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(1000);
 
     // Timers do not count a suspend, but due times do, so they are checked at least this often.
     private static readonly TimeSpan LookAgainMax = TimeSpan.FromMinutes(1);
@@ -113,7 +112,10 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>Adds a key after a per-key exponential back-off, from 5 ms to 1000 s. <see cref="Forget"/> resets the back-off.</summary>
+    /// <summary>The longest back-off of <see cref="AddRateLimited"/>; 1000 s by default.</summary>
+    public TimeSpan RetryMax { get; init; } = TimeSpan.FromSeconds(1000);
+
+    /// <summary>Adds a key after a per-key exponential back-off, from 5 ms to <see cref="RetryMax"/>.</summary>
     public void AddRateLimited(TKey key)
     {
         TimeSpan wait;

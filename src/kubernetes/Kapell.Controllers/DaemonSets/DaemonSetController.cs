@@ -40,7 +40,7 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         _sets = context.Informers.For(Resources.DaemonSets);
         _pods = context.Informers.For(Resources.Pods);
         _nodes = context.Informers.For(Resources.Nodes);
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _expectations = new Expectations(_time);
         _events = context.RecorderFor("daemonset-controller", _client);
         _podControl = new PodControl(_client, _events);

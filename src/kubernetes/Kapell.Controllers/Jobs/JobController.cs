@@ -39,7 +39,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         _time = context.Time;
         _jobs = context.Informers.For(Resources.Jobs);
         _pods = context.Informers.For(Resources.Pods);
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _expectations = new Expectations(_time);
         _events = context.RecorderFor("job-controller", client);
         _podControl = new PodControl(client, _events);

@@ -144,7 +144,17 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
         }
 
         // Only the releasing item of a quota repeats, so that each quota has one periodic recount.
-        return work.MayRelease ? ReconcileResult.After(isComplete ? _recountEvery : FirstListMax) : ReconcileResult.Done;
+        return work.MayRelease ? ReconcileResult.After(isComplete ? NextRecountOf(key.Namespace) : FirstListMax) : ReconcileResult.Done;
+    }
+
+    /// <summary>A dead node's pod never ends, and frees its share without an event once its grace period is over.</summary>
+    private TimeSpan NextRecountOf(string space)
+    {
+        DateTimeOffset now = _time.GetUtcNow();
+        return _counted[Resources.Pods.GroupResource].Store.ByIndex(NamespaceIndex, space).Where(static pod => pod.IsDeleting)
+            .Select(pod => KubeTime.TryParse(pod.Metadata.Text("deletionTimestamp"), out DateTimeOffset end)
+                ? end + RecountAddedAfter - now : TimeSpan.Zero)
+            .Where(static left => left > TimeSpan.Zero).Append(_recountEvery).Min();
     }
 
     /// <summary>For a resource that cannot be listed, as with a conversion webhook that is down. An unknown usage stays unknown.</summary>
@@ -257,6 +267,11 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
                     && !Uses(resource, old).SequenceEqual(Uses(resource, now)))
                 {
                     Recount(now);
+                }
+
+                if (now.IsDeleting && !old.IsDeleting && resource == Resources.Pods.GroupResource)
+                {
+                    Recount(now); // which schedules the count for the end of the pod's grace period
                 }
             },
         });

@@ -31,7 +31,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         _time = context.Time;
         _replicaSets = context.Informers.For(kind.Resource);
         _pods = context.Informers.For(Resources.Pods);
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _expectations = new Expectations(_time);
         _podControl = new PodControl(_client, context.RecorderFor(kind.Account, _client));
         _claims = new Claims(_client, kind.Resource, Resources.Pods, _pods);

@@ -34,6 +34,9 @@ internal sealed class ControllerContext(
 
     public WorkQueue<ObjectKey> Queue() => new(Time);
 
+    /// <summary>For a controller that creates pods. No event tells it that a webhook is back, or that a quota has room again.</summary>
+    public WorkQueue<ObjectKey> WorkloadQueue() => new(Time) { RetryMax = TimeSpan.FromSeconds(30) };
+
     public WorkQueue<string> UidQueue() => new(Time);
 
     public EventRecorder RecorderFor(string component, KubeClient client)

@@ -36,7 +36,7 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
         _pods = context.Informers.For(Resources.Pods);
         _revisions = context.Informers.For(Resources.ControllerRevisions);
         _volumeClaims = context.Informers.For(Resources.PersistentVolumeClaims);
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _writer = new StatefulWriter(_client, context.RecorderFor("statefulset-controller", _client), _pods, _volumeClaims);
         _pods.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
         _revisions.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);

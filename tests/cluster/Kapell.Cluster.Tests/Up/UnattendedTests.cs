@@ -81,6 +81,33 @@ public sealed class UnattendedTests
     }
 
     [Fact]
+    public async Task A_scheduler_whose_lease_nobody_renews_is_named()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        Task RenewAsync(DateTimeOffset at) => new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(
+            Encoding.UTF8.GetBytes($$"""
+                ---
+                {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: kube-scheduler, namespace: kube-system},
+                 spec: {renewTime: "{{at.UtcDateTime:s}}.000000Z"} }
+                """), "test"), "", None);
+        IdleLeaders leaders = new(server.Client, TimeProvider.System) { Patience = TimeSpan.Zero };
+        Assert.Null(await leaders.FindAsync("restart", None));
+
+        await RenewAsync(DateTimeOffset.UnixEpoch);
+        Assert.StartsWith("no scheduler renews", (await leaders.FindAsync("restart", None))?.Why, StringComparison.Ordinal);
+
+        // A leader whose clock is behind renews its Lease with old times.
+        Task<ProblemException?> patient = new IdleLeaders(server.Client, TimeProvider.System).FindAsync("restart", None);
+        for (int second = 1; !patient.IsCompleted; second++)
+        {
+            await RenewAsync(DateTimeOffset.UnixEpoch.AddSeconds(second));
+        }
+
+        Assert.Null(await patient);
+    }
+
+    [Fact]
     public async Task A_dead_webhook_that_only_a_workloads_pods_match_is_named_while_it_lacks_them()
     {
         await using LoopbackServer server = new();

@@ -34,6 +34,21 @@ public sealed class QuotaRecountTests : IDisposable
         Assert.Equal("1", UsedAfter(seconds: 15));
     }
 
+    [Fact]
+    public void A_pod_that_never_ends_frees_its_share_after_its_grace_period()
+    {
+        string? Used() => _cluster.Get("resourcequotas/pods").Status.GetProperty("used").GetProperty("pods").GetString();
+        _cluster.Create("{apiVersion: v1, kind: ResourceQuota, metadata: {name: pods}, spec: {hard: {pods: '1'}}}");
+        _cluster.Create("{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {nodeName: dead, containers: [{name: a, image: a}]}}");
+        _cluster.Pass(TimeSpan.FromSeconds(2));
+        _cluster.Delete("pods/a");
+
+        _cluster.Pass(TimeSpan.FromSeconds(25));
+        Assert.Equal("1", Used());
+        _cluster.Pass(TimeSpan.FromSeconds(10));
+        Assert.Equal("0", Used());
+    }
+
     private string? UsedAfter(int seconds)
     {
         _cluster.Pass(TimeSpan.FromSeconds(seconds));
