@@ -223,6 +223,11 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
                 "run the command on another server that kapell volumes names; or here without --yes, to confirm the older copy");
         }
 
+        if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.Doubts).FirstOrDefault() is { } doubt)
+        {
+            throw new UpException($"nothing has moved, because {doubt}", "start that node; or confirm the older files, without --yes");
+        }
+
         if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0)))
         {
             return;

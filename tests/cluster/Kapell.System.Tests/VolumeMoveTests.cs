@@ -142,6 +142,54 @@ public sealed class VolumeMoveTests
     }
 
     [Fact]
+    public async Task Neither_an_undo_nor_a_dead_node_costs_the_folder_that_a_node_has_kept()
+    {
+        const string Undo = "kapell restore --at $(cat /tmp/at) --only ";
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 1);
+        (Shell server, Shell node) = (lab.On("server"), lab.On("node1"));
+        await server.UntilAsync("kubectl wait --for=condition=Ready node/node1");
+        async Task<string> CreateAsync(string name, string period, int mebibytes)
+        {
+            await server.RunAsync($"kubectl create namespace {name}");
+            await server.ApplyAsync($$$"""
+                {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data, namespace: {{{name}}},
+                  annotations: {volume.kubernetes.io/selected-node: node1, kapell.io/backup: {{{period}}} }},
+                  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi} } } }
+                """);
+            await server.RunAsync($"kubectl wait -n {name} --for=jsonpath={{.status.phase}}=Bound pvc/data --timeout=3m");
+            string volume = (await server.RunAsync($"kubectl get -n {name} pvc data -o 'jsonpath={{.spec.volumeName}}'")).Trim();
+            await node.RunAsync($"cd /var/lib/kapell/volumes/{volume} && echo {name} >{name} && head -c {mebibytes}M /dev/urandom >big");
+            return $"/var/lib/kapell/volumes/{volume}";
+        }
+
+        string photos = await CreateAsync("photos", "6h", mebibytes: 60);
+        string orders = await CreateAsync("orders", "never", mebibytes: 10);
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await server.RunAsync("sleep 2 && date -u +%FT%TZ >/tmp/at && sleep 1");
+        await server.RunAsync("kubectl delete namespace photos orders && kubectl wait --for=delete pv --all --timeout=3m");
+
+        // The node has erased the photos, and has 30 MiB beyond its reserve.
+        await node.RunAsync("""
+            cd /var/lib/kapell/volumes && rm -r $(dirname .deleted/*/photos) && sync -f .
+            set -- $(df -B1M --output=size,avail . | tail -1); fallocate -l $(($2 - $1 / 4 - 30))M ../filler
+            """);
+        await server.RefusesAsync("erase those that it has kept of the deleted claim orders/data", Undo + "photos");
+        await server.SaysAsync("as they were when it was deleted", Undo + "orders");
+        await server.SaysAsync("from the backup, on node1", Undo + "photos");
+        await node.SaysAsync("^photos orders$", $"rm /var/lib/kapell/filler; cat {photos}/photos {orders}/orders | xargs");
+
+        // The target of two moves dies before the next backup.
+        await server.RunAsync("kubectl wait -A --for=jsonpath={.status.phase}=Bound pvc --all --timeout=3m");
+        await server.RunAsync("kapell volumes move photos/data server && kapell volumes move orders/data server");
+        await server.RunAsync($"echo later | tee {photos}/photos >{orders}/orders");
+        await server.RunAsync("kapell volumes move photos/data node1 && kapell volumes move orders/data node1");
+        await lab.LabAsync("kill", "node1");
+        await server.SaysAsync("orders/data goes to server as of its move from server", "kapell remove node1 --move-volumes --yes");
+        await server.SaysAsync("^later later$", $"cat {photos}/photos {orders}/orders | xargs");
+    }
+
+    [Fact]
     public async Task A_whole_restore_finds_the_volumes_that_were_moved_or_deleted_after_the_backup()
     {
         await using MachineLab lab = new();

@@ -29,9 +29,9 @@ internal sealed record VolumeUsage(long Bytes, long DiskFree, long DiskBytes);
 internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeProvider time)
 {
     private const int SlowLineBytesPerSecond = 64 << 10; // also a thousand empty files
-    private const int AnswerBytesMax = 16 << 10;
+    private const int AnswerBytesMax = 16 << 10, ListBytesMax = 16 << 20;
 
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(30), SurveyMax = TimeSpan.FromMinutes(5);
 
     /// <summary>Streams a volume from its node.</summary>
     /// <param name="read">Gets the volume's entries if it has files. Their enumeration blocks the thread.</param>
@@ -104,6 +104,45 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     /// <summary>True if a volume without files has an earlier folder among its node's <see cref="DeletedVolumes"/>.</summary>
     public async Task<bool> IsKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping) =>
         (await AskAsync(claim, stopping, wanted)).IsKept;
+
+    /// <summary>Lists a node's <see cref="DeletedVolumes"/>, which it measures for that.</summary>
+    /// <returns>None for a node that keeps none, such as a simulated one or one of an earlier release.</returns>
+    public async Task<KeptFolder[]> ListKeptAsync(string node, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(SurveyMax, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        LocalClaim all = new("", DeletedVolumes.FolderName, node, IsProvisioned: true);
+        using HttpRequestMessage request = new(HttpMethod.Get, RouteOf(all, ""));
+        using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+        if (answer.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.BadRequest)
+        {
+            return [];
+        }
+
+        await DemandAsync(answer, all, deadline.Token);
+        await answer.Content.LoadIntoBufferAsync(ListBytesMax, deadline.Token);
+        string lines = await answer.Content.ReadAsStringAsync(deadline.Token);
+        return [.. lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(KeptFolder.Parse)];
+    }
+
+    /// <summary>Streams one of a node's <see cref="DeletedVolumes"/>.</summary>
+    /// <param name="read">Gets the entries. Their enumeration blocks the thread.</param>
+    public async Task ReadKeptAsync(string node, DeletedVolume kept, Action<IEnumerable<TreeEntry>> read, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(SilenceMax, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        LocalClaim all = new("", DeletedVolumes.FolderName, node, IsProvisioned: true);
+        using HttpRequestMessage request = new(HttpMethod.Get, RouteOf(all, "/" + Uri.EscapeDataString(kept.Name)));
+        using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+        await DemandAsync(answer, all, deadline.Token);
+        if (answer.StatusCode == HttpStatusCode.Gone)
+        {
+            throw new IOException($"{node} has just erased its folder of {kept.Volume}");
+        }
+
+        using Download body = new(await answer.Content.ReadAsStreamAsync(deadline.Token), deadline, dataDir: null);
+        await Task.Run(() => read(TreeArchive.Read(body)), stopping);
+    }
 
     /// <summary>Lets a node take a volume back from its <see cref="DeletedVolumes"/>.</summary>
     /// <returns>False if the node has erased the files.</returns>

@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Files;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
@@ -37,8 +38,11 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>The last copy with files, if <see cref="Best"/> has chosen an empty one.</summary>
     public SavedCopy? Fuller { get; private init; }
 
-    /// <summary>Why <see cref="Readable"/> has passed over the best copy for this one; null if it has not.</summary>
-    public string? Damage { get; private init; }
+    /// <summary>Why the best copy was passed over for this one, as by <see cref="Readable"/>; null if it was not.</summary>
+    public string? Damage { get; init; }
+
+    /// <summary>Set if the files are not on this server, but are those that a node has kept when the volume moved away from it.</summary>
+    public (string Node, KeptFolder Folder)? LeftOn { get; init; }
 
     /// <summary>Stands in for a lost volume that has no copy.</summary>
     public static SavedCopy Empty { get; } = new("", default, IsWhole: true, static _ =>
@@ -115,10 +119,13 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
         var age => CountedNoun.Of((int)age.TotalDays, "day"),
     };
 
-    public string Describe(DateTimeOffset now) =>
-        $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"
-        + (Time > now.AddMinutes(1) ? " by a clock that was ahead" : $", {AgeOf(Time, now)} ago") + (IsEmpty ? " (EMPTY)" : "")
-        + (IsWhole ? "" : " (incomplete, or not of one moment)");
+    public string Describe(DateTimeOffset now)
+    {
+        string age = Time > now.AddMinutes(1) ? " by a clock that was ahead" : $", {AgeOf(Time, now)} ago";
+        string emptiness = IsEmpty ? " (EMPTY)" : "";
+        string flaw = IsWhole ? "" : " (incomplete, or not of one moment)";
+        return $"{Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z{age}{emptiness}{flaw}";
+    }
 
     /// <summary>A sentence to append, which offers the <see cref="Newer"/> or <see cref="Fuller"/> copy; empty if there is none.</summary>
     public string OfferOther(string claim, DateTimeOffset now) => (Newer, Fuller) switch

@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Usage;
 using Kapell.Lifecycle;
 using Kapell.Storage;
 
@@ -45,13 +46,16 @@ internal sealed class BackupVolumes(
 
     public bool IsKept(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).Find(volume, wanted) is not null;
 
+    public IEnumerable<KeptFolder> ListKept() =>
+        Platform.IsLinux ? DeletedVolumeSweeper.Survey(new DeletedVolumes(folder), FileSystemUsage.Of) : [];
+
     /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
     public bool TryTakeBack(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).TryTakeBack(volume, wanted);
 
     /// <summary>Restores a volume on another node.</summary>
-    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
+    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, WriteLimit? limit, CancellationToken stopping)
     {
-        Stage(claim.Volume, stopping);
+        Stage(claim.Volume, limit, stopping);
         if (!Platform.IsLinux)
         {
             throw new PlatformNotSupportedException("local volumes need Linux");
@@ -63,9 +67,9 @@ internal sealed class BackupVolumes(
         }
     }
 
-    public async Task RestoreAsync(string volume, CancellationToken stopping)
+    public async Task RestoreAsync(string volume, WriteLimit? limit, CancellationToken stopping)
     {
-        await Task.Run(() => Stage(volume, stopping), stopping);
+        await Task.Run(() => Stage(volume, limit, stopping), stopping);
         VolumeFolder.Vacate(PathOf(volume));
         DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
     }
@@ -95,10 +99,16 @@ internal sealed class BackupVolumes(
     public void Dispose() => FolderTree.Delete(_staging);
 
     /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
-    private void Stage(string volume, CancellationToken stopping)
+    private void Stage(string volume, WriteLimit? limit, CancellationToken stopping)
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
-        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume, At = At, NamesLater = true };
+        VolumeRestore restore = new(_staging, progress, stopping)
+        {
+            IsWanted = name => name == volume,
+            At = At,
+            NamesLater = true,
+            Limit = limit,
+        };
         if (Earlier?.Find(volume) is { } earlier)
         {
             restore.ReadEarlier(volume, earlier);

@@ -5,7 +5,6 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
-using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
@@ -30,7 +29,6 @@ internal sealed class ClaimRestore(
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
         VolumeAnnotations.SelectedNode, VolumeAnnotations.Provisioner, VolumeAnnotations.OldProvisioner];
 
-    private readonly HashSet<string> _silentNodes = [];
     private readonly SavedGroups _groups = new(backup.Client, files);
 
     /// <summary>The claims that have got the backup's files, or would in a dry run.</summary>
@@ -47,6 +45,8 @@ internal sealed class ClaimRestore(
 
     /// <summary>True lets an undo give the claims of one pod files of different moments.</summary>
     public bool AllowsMixed { get; init; }
+
+    public KeptFiles Kept => field ??= new(backup, live, files, nodes, node, IsUndo, isDryRun);
 
     private RequestOptions Options => new() { DryRun = isDryRun };
 
@@ -83,8 +83,8 @@ internal sealed class ClaimRestore(
             return MakeEmpty(claim, key.Name);
         }
 
-        saved = await FollowMoveAsync(saved, stopping);
-        await RefuseMixedAsync(saved, stopping);
+        saved = await Kept.FollowMoveAsync(saved, stopping);
+        await (AllowsMixed ? Task.CompletedTask : Kept.RefuseMixedAsync(saved, stopping));
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
         string? note = !VolumeRelocation.IsLocalPath(saved) ? null
@@ -96,21 +96,6 @@ internal sealed class ClaimRestore(
 
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
         return note ?? $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
-    }
-
-    /// <summary>True if an undo finds the folder of a saved claim on a node, so that the claim needs no room.</summary>
-    public async Task<bool> HasFolderAsync(KubeObject claim, CancellationToken stopping)
-    {
-        ObjectKey key = new("", claim.Spec.Text("volumeName"));
-        if (!IsUndo || files.IsShared || key.Name.Length == 0
-            || await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved
-            || LocalClaims.Of(saved) is not { IsProvisioned: true } local)
-        {
-            return false;
-        }
-
-        WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: files.IsSaved(key.Name));
-        return await FindKeeperAsync((await live.ListAsync(Resources.Nodes, "", stopping)).Items, local, wanted, stopping) is not null;
     }
 
     public bool IsSaved(string volume) => files.IsSaved(volume);
@@ -164,8 +149,8 @@ internal sealed class ClaimRestore(
             return true;
         }
 
-        return LocalClaims.Of(await FollowMoveAsync(saved, stopping)) is { } local
-            && await LookElsewhereAsync(local, stopping) is { } content
+        return LocalClaims.Of(await Kept.FollowMoveAsync(saved, stopping)) is { } local
+            && await Kept.LookElsewhereAsync(local, stopping) is { } content
             && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, WantedDeletion.Last, stopping));
     }
 
@@ -186,35 +171,6 @@ internal sealed class ClaimRestore(
 
     private async Task<bool> ExistsAsync(KubeObject volume, CancellationToken stopping) =>
         await BackupObjects.FindAsync(live, Resources.PersistentVolumes, volume.Key, stopping) is not null;
-
-    /// <summary>Refuses all deleted claims of a pod if their node has kept the files of only some.</summary>
-    private async Task RefuseMixedAsync(KubeObject saved, CancellationToken stopping)
-    {
-        if (!IsUndo || AllowsMixed || !files.IsSaved(saved.Name) || LocalClaims.Of(saved) is not { IsProvisioned: true } claim)
-        {
-            return;
-        }
-
-        Task<bool> IsKeptAsync(KubeObject volume) =>
-            IsAtHomeAsync(LocalClaims.Of(volume)!, new WantedDeletion(volume.Spec.Get("claimRef").Text("uid"), IsExact: true), stopping);
-        foreach (KubeObject other in await _groups.SavedCompanionsAsync(claim, stopping))
-        {
-            if (await ExistsAsync(other, stopping))
-            {
-                continue;
-            }
-
-            bool isKept = await IsKeptAsync(saved);
-            if (isKept != await IsKeptAsync(await FollowMoveAsync(other, stopping)))
-            {
-                string companion = LocalClaims.Of(other)!.Name;
-                throw new UpException($"its pod also uses {companion}, and the node has kept only the files of "
-                    + $"{(isKept ? claim.Name : companion)}. They may not fit the backup's older ones of the other claim",
-                    $"add --{FilesFlag}={OfBackup} for files of one moment, as a database needs; or --{FilesFlag}={Newest} for the newest "
-                        + "of each claim");
-            }
-        }
-    }
 
     private async Task<string?> RefillAsync(KubeObject volume, CancellationToken stopping)
     {
@@ -245,7 +201,7 @@ internal sealed class ClaimRestore(
             }
 
             // Beside a saved copy, only a deletion of this same claim counts. The cluster was then restored to before it.
-            if ((IsUndo || !isSaved) && await TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
+            if ((IsUndo || !isSaved) && await Kept.TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
             {
                 return $"its files on {claim.Node} are back as they were when it was deleted; restart the pods that use it";
             }
@@ -255,11 +211,7 @@ internal sealed class ClaimRestore(
                 return await StartEmptyAsync(claim, stopping);
             }
 
-            if (!isDryRun)
-            {
-                await (claim.Node == node ? files.RestoreAsync(claim.Volume, stopping) : files.SendAsync(claim, nodes, stopping));
-            }
-
+            await WriteAsync(claim, stopping);
             _rewound.Add(claim);
             return $"its lost files on {claim.Node} come from the backup; restart the pods that use it";
         }
@@ -273,6 +225,16 @@ internal sealed class ClaimRestore(
             throw new UpException($"its files on {claim.Node} cannot be checked or written: {Polling.Reason(e)}",
                 $"run the same command again. If that node is lost, first kapell remove {claim.Node} --abandon-volumes: "
                     + "the backup's files then come to this server");
+        }
+    }
+
+    /// <summary>Puts the backup's files of a claim on its node.</summary>
+    private async Task WriteAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        if (!isDryRun)
+        {
+            WriteLimit? limit = await Kept.FindLimitAsync(claim, stopping);
+            await (claim.Node == node ? files.RestoreAsync(claim.Volume, limit, stopping) : files.SendAsync(claim, nodes, limit, stopping));
         }
     }
 
@@ -324,7 +286,7 @@ internal sealed class ClaimRestore(
         await held.TakeOverAsync(stopping);
         try
         {
-            await files.RestoreAsync(claim.Volume, stopping);
+            await WriteAsync(claim with { Node = node }, stopping);
         }
         catch
         {
@@ -384,168 +346,11 @@ internal sealed class ClaimRestore(
         return $"EMPTY: {why}";
     }
 
-    /// <summary>Ties a saved volume to the node that has kept its files at its deletion, in case it had moved after the backup.</summary>
-    private async Task<KubeObject> FollowMoveAsync(KubeObject saved, CancellationToken stopping)
-    {
-        if (LocalClaims.Of(saved) is not { IsProvisioned: true } claim)
-        {
-            return saved;
-        }
-
-        WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
-        bool wantsKept = !files.IsShared && (IsUndo || !files.IsSaved(claim.Volume));
-        IEnumerable<KubeObject> all = wantsKept ? (await live.ListAsync(Resources.Nodes, "", stopping)).Items : [];
-        string? keeper = await FindKeeperAsync(all, claim, wanted, stopping);
-        string? silent = all.FirstOrDefault(n => n.Name != claim.Node && (!n.IsReady() || _silentNodes.Contains(n.Name)))?.Name;
-        if (keeper is null && IsUndo && silent is not null
-            && !await IsAtHomeAsync(claim, wanted with { IsExact = files.IsSaved(claim.Volume) }, stopping))
-        {
-            throw new UpException($"{claim.Node} has not kept its files; if it had moved, they may be on {silent}, which does not answer",
-                $"start {silent}; if it is lost, kapell remove {silent}. --{FilesFlag}={OfBackup} takes the backup's copy");
-        }
-
-        // An empty volume has moved together with its pod's other claims, and must come back beside them.
-        if (keeper is null && wantsKept && IsUndo && !await IsAtHomeAsync(claim, WantedDeletion.Last, stopping))
-        {
-            keeper = await FindKeeperAsync(all, claim, WantedDeletion.Last, stopping);
-        }
-
-        string home = keeper ?? await FindCompanionsNodeAsync(claim, wanted, stopping) ?? claim.Node;
-        if (home == claim.Node && VolumeHold.Of(saved) is null)
-        {
-            return saved;
-        }
-
-        JsonObject moved = saved.ToNode();
-        moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
-        return KubeObject.From(moved);
-    }
-
-    /// <summary>Returns another node that has a claim of the same pod, unless this claim's own node has its files.</summary>
-    private async Task<string?> FindCompanionsNodeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
-    {
-        foreach (KubeObject saved in files.IsShared ? [] : await _groups.CompanionsAsync(claim, stopping))
-        {
-            string? place = null;
-            if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, saved.Key, stopping) is { IsDeleting: false } volume)
-            {
-                place = LocalClaims.Of(volume)?.Node;
-            }
-            else if (!files.IsSaved(saved.Name))
-            {
-                // Such a claim can only come back where its files are kept.
-                WantedDeletion kept = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
-                KubeList all = await live.ListAsync(Resources.Nodes, "", stopping);
-                place = await FindKeeperAsync(all.Items, LocalClaims.Of(saved)!, kept, stopping);
-            }
-
-            if (place is not null && place != claim.Node)
-            {
-                return await IsAtHomeAsync(claim, wanted, stopping) ? null : place;
-            }
-        }
-
-        return null;
-    }
-
-    /// <summary>Returns a ready node that has kept a volume at its deletion, and prefers the claim's own.</summary>
-    private async Task<string?> FindKeeperAsync(
-        IEnumerable<KubeObject> all, LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
-    {
-        foreach (string other in all.Where(static n => n.IsReady()).Select(static n => n.Name).OrderBy(name => name != claim.Node))
-        {
-            if (other == node ? files.IsKept(claim.Volume, wanted) : await HasKeptAsync(claim with { Node = other }, wanted, stopping))
-            {
-                return other;
-            }
-        }
-
-        return null;
-    }
-
-    /// <summary>True if the claim's own node has its files, in place or among its deleted volumes.</summary>
-    private async Task<bool> IsAtHomeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
-    {
-        if (claim.Node == node)
-        {
-            return files.IsOnDisk(claim.Volume) || files.IsKept(claim.Volume, wanted);
-        }
-
-        return await LookElsewhereAsync(claim, stopping) == VolumeContent.Files || await HasKeptAsync(claim, wanted, stopping);
-    }
-
-    /// <returns>False also for a node that has no local volumes, such as a simulated one, or that does not answer.</returns>
-    private async Task<bool> HasKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
-    {
-        try
-        {
-            return !_silentNodes.Contains(claim.Node) && await nodes.IsKeptAsync(claim, wanted, stopping);
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            _silentNodes.Add(claim.Node);
-            return false;
-        }
-    }
-
-    /// <summary>Takes back the folder that the volume's node has kept, unless the user wants the backup's files.</summary>
-    /// <param name="elsewhere">The claim, if another node has the volume.</param>
-    private async Task<bool> TryUndeleteAsync(KubeObject volume, LocalClaim? elsewhere, CancellationToken stopping)
-    {
-        if (!IsUndo && files.IsSaved(volume.Name))
-        {
-            return false;
-        }
-
-        try
-        {
-            WantedDeletion wanted = new(volume.Spec.Get("claimRef").Text("uid"), IsExact: files.IsSaved(volume.Name));
-            if (elsewhere is null)
-            {
-                return isDryRun ? files.IsKept(volume.Name, wanted) : files.TryTakeBack(volume.Name, wanted);
-            }
-
-            return await nodes.IsKeptAsync(elsewhere, wanted, stopping)
-                && (isDryRun || await nodes.TryTakeBackAsync(elsewhere, wanted, stopping));
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            // The backup's older files must not stand in for these.
-            throw new UpException($"its node may have its files, but has not taken them back: {Polling.Reason(e)}",
-                "run the same command again");
-        }
-    }
-
-    /// <returns>Null if the claim is of no other node, or that node does not answer.</returns>
-    /// <exception cref="UpException">An undo would pass over the newer files of a node that may come back.</exception>
-    private async Task<VolumeContent?> LookElsewhereAsync(LocalClaim claim, CancellationToken stopping)
-    {
-        if (claim.Node == node)
-        {
-            return null;
-        }
-
-        try
-        {
-            return await nodes.LookAsync(claim, stopping);
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            if (IsUndo && await BackupObjects.FindAsync(live, Resources.Nodes, new ObjectKey("", claim.Node), stopping) is not null)
-            {
-                throw new UpException($"{claim.Node} may have its newest files, and does not answer: {Polling.Reason(e)}",
-                    $"start {claim.Node}; if it is lost, kapell remove {claim.Node}");
-            }
-
-            return null;
-        }
-    }
-
     /// <summary>Puts a volume's files back on the other node that had them, because its pods may be tied to that node.</summary>
     /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node gets none.</returns>
     private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
     {
-        if (LocalClaims.Of(saved) is not { } claim || await LookElsewhereAsync(claim, stopping) is not { } content)
+        if (LocalClaims.Of(saved) is not { } claim || await Kept.LookElsewhereAsync(claim, stopping) is not { } content)
         {
             return null;
         }
@@ -553,7 +358,7 @@ internal sealed class ClaimRestore(
         // In an undo, the volume's own node has the newest files, and a folder on this server is what an earlier restore has left.
         WantedDeletion exact = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
         if (files.IsOnDisk(claim.Volume) && !files.IsShared
-            && !(IsUndo && (content == VolumeContent.Files || await HasKeptAsync(claim, exact, stopping))))
+            && !(IsUndo && (content == VolumeContent.Files || await Kept.HasKeptAsync(claim, exact, stopping))))
         {
             return null;
         }
@@ -563,7 +368,7 @@ internal sealed class ClaimRestore(
             return $"with the files that are still on {claim.Node}";
         }
 
-        if (await TryUndeleteAsync(saved, claim, stopping))
+        if (await Kept.TryUndeleteAsync(saved, claim, stopping))
         {
             return $"with its files as they were when it was deleted, on {claim.Node}";
         }
@@ -578,14 +383,10 @@ internal sealed class ClaimRestore(
             return await TryEmptyAsBackupAsync(claim, nodes, stopping);
         }
 
-        bool isKept = await HasKeptAsync(claim, WantedDeletion.Last, stopping);
+        bool isKept = await Kept.HasKeptAsync(claim, WantedDeletion.Last, stopping);
         try
         {
-            if (!isDryRun)
-            {
-                await files.SendAsync(claim, nodes, stopping);
-            }
-
+            await WriteAsync(claim, stopping);
             _rewound.Add(claim);
             return FromBackup(claim.Node, isKept);
         }
@@ -627,17 +428,13 @@ internal sealed class ClaimRestore(
         {
             note = $"with the files that are still in {files.PathOf(name)}";
         }
-        else if (await TryUndeleteAsync(saved, elsewhere: null, stopping))
+        else if (await Kept.TryUndeleteAsync(saved, elsewhere: null, stopping))
         {
             note = $"with its files as they were when it was deleted, on {node}";
         }
         else if (files.IsSaved(name))
         {
-            if (!isDryRun)
-            {
-                await files.RestoreAsync(name, stopping);
-            }
-
+            await WriteAsync(new LocalClaim("", name, node, IsProvisioned: true), stopping);
             if (LocalClaims.Of(saved) is { } claim)
             {
                 _rewound.Add(claim);

@@ -138,14 +138,21 @@ internal sealed class ObjectRestore(
         }
     }
 
-    /// <summary>These claims go first: a node erases their kept folders if the backup's files of another claim fill its disk.</summary>
+    /// <summary>Notes the claims whose folders a node has kept. They go first, before other claims' files can fill that disk.</summary>
     private async Task FindKeptClaimsAsync(CancellationToken stopping)
     {
         foreach (BackupObject claim in backup.Selected.Where(static o => o.Resource.BuiltIn == "persistentvolumeclaims"))
         {
-            if (await claims.HasFolderAsync(claim.Value, stopping))
+            try
             {
-                _kept.Add(claim);
+                if (await claims.Kept.HasFolderAsync(claim.Value, stopping))
+                {
+                    _kept.Add(claim);
+                }
+            }
+            catch (Exception e) when (Polling.IsTransient(e, stopping))
+            {
+                _kept.Add(claim); // It may be kept. Its own restore asks again, and reports the fault.
             }
         }
     }

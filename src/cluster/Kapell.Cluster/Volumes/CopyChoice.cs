@@ -21,13 +21,19 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
     /// <summary>More than the copies of two servers differ by at the shortest period.</summary>
     private static readonly TimeSpan MuchNewer = TimeSpan.FromMinutes(2);
 
+    /// <summary>How far a node's clock may be behind a server's.</summary>
+    private static readonly TimeSpan SkewMax = TimeSpan.FromMinutes(10);
+
     private readonly VolumeCopies _copies = new(layout, time);
 
     /// <inheritdoc cref="VolumeMover.Progress"/>
     public Action<string>? Progress { get; init; }
 
+    /// <summary>A sentence for each node that may have newer files than the chosen ones, and does not answer.</summary>
+    public List<string> Doubts { get; } = [];
+
     /// <param name="allowsEmpty">See <see cref="VolumeMover.AllowsEmpty"/>.</param>
-    public async Task<SavedCopy> FindAsync(LocalClaim claim, bool allowsEmpty, CancellationToken stopping)
+    public async Task<SavedCopy> FindAsync(LocalClaim claim, KubeObject volume, bool allowsEmpty, CancellationToken stopping)
     {
         DateTimeOffset until = await FindLastTrueCopyTimeAsync(claim.Node, stopping);
         SavedCopy? best = SavedCopy.Best(_copies.Of(claim.Volume), until);
@@ -36,7 +42,7 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
             return SavedCopy.Restored;
         }
 
-        if (FindReadable(claim, until, stopping) is { } copy)
+        if (await FindFilesAsync(claim, volume, best, until, stopping) is { } copy)
         {
             return copy;
         }
@@ -48,6 +54,62 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
                     + $"kapell remove {claim.Node} --abandon-volumes, then kapell restore SOURCE --only "
                     + $"{claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}. "
                     + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
+    }
+
+    /// <summary>Chooses between this server's copies and the folder that the volume's last move has left on its former node.</summary>
+    private async Task<SavedCopy?> FindFilesAsync(
+        LocalClaim claim, KubeObject volume, SavedCopy? best, DateTimeOffset until, CancellationToken stopping)
+    {
+        if (await FindLeftAsync(claim, volume, best, stopping) is { } newest)
+        {
+            return newest;
+        }
+
+        try
+        {
+            SavedCopy? copy = FindReadable(claim, until, stopping);
+            return copy?.Damage is not null && await FindLeftAsync(claim, volume, copy, stopping) is { } left
+                ? left with { Damage = copy.Damage } : copy;
+        }
+        catch (UpException e)
+        {
+            if (await FindLeftAsync(claim, volume, rival: null, stopping) is { } left)
+            {
+                return left with { Damage = e.Why };
+            }
+
+            throw;
+        }
+    }
+
+    /// <returns>Null also if the folder is not newer than <paramref name="rival"/>.</returns>
+    private async Task<SavedCopy?> FindLeftAsync(LocalClaim claim, KubeObject volume, SavedCopy? rival, CancellationToken stopping)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        if (VolumeHold.LastMoveOf(volume) is not var (node, moved) || node == claim.Node
+            || (rival is not null && (rival.Time >= moved || moved > now + SkewMax))
+            || await client.FindAsync(Resources.Nodes, new ObjectKey("", node), stopping) is null)
+        {
+            return null;
+        }
+
+        if ((await nodes.AskAsync(node, stopping)).Disk is null)
+        {
+            if (now - moved < DeletedVolumes.UsualKeep + DeletedVolumeSweeper.Grace)
+            {
+                Doubts.Add($"{node} may have {claim.Name} as of its move, {SavedCopy.AgeOf(moved, now)} ago, and does not answer");
+            }
+
+            return null;
+        }
+
+        // A folder that was set aside before the move has older files.
+        long until = (moved + DeletedVolumes.UsualKeep - SkewMax).ToUnixTimeSeconds();
+        KeptFolder? kept = (await new NodeVolumes(client, layout, time).ListKeptAsync(node, stopping))
+            .Where(folder => folder.Deleted is { Claim: DeletedVolumes.Replaced } own && own.Volume == claim.Volume && own.Until >= until)
+            .MaxBy(static folder => folder.Deleted.Number);
+        return kept is null ? null
+            : new SavedCopy(claim.Volume, moved, IsWhole: true, static _ => []) { LeftOn = (node, kept), Measure = _ => kept.Bytes };
     }
 
     private SavedCopy? FindReadable(LocalClaim claim, DateTimeOffset until, CancellationToken stopping)

@@ -229,6 +229,12 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
             JsonObject changed = volume.ToNode();
             changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
             SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Append(oldCopy).OfType<string>().Except([node])]);
+            if (oldCopy == claim.Node && !LostNodes.Contains(claim.Node) && !InPlace.Contains(claim))
+            {
+                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.MovedFrom] =
+                    $"{claim.Node} {KubeTime.Format(time.GetUtcNow())}";
+            }
+
             await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);
             isTied = true;
             return null;

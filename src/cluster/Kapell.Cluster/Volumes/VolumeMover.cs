@@ -25,6 +25,9 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
     /// <summary>The copies on other running servers that are much newer than this server's.</summary>
     public IReadOnlyList<PlacedCopy> NewerElsewhere { get; init; } = [];
 
+    /// <inheritdoc cref="CopyChoice.Doubts"/>
+    public IReadOnlyList<string> Doubts { get; init; } = [];
+
     /// <summary>The claims whose files the target has already.</summary>
     public HashSet<LocalClaim> InPlace => [.. Copies.Where(static copy => copy.Value == SavedCopy.Restored).Select(static c => c.Key)];
 
@@ -36,11 +39,12 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
             var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
             var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
                 + $"volumes/{claim.Volume}; anything later that only the disk of {claim.Node} has is lost",
-            var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
+            var copy => $"{claim.Name} goes to {Target} as of {(copy.LeftOn is var (node, _) ? $"its move from {node} at " : "")}"
+                + $"{copy.Describe(now)}; what was written on {claim.Node} since then is lost"
                 + (copy.Damage is null ? copy.OfferOther(claim.Name, now) : $". Its newest copy is DAMAGED: {copy.Damage}"),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
             $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
-        .Concat(WarnOfMix());
+        .Concat(Doubts.Distinct().Select(static doubt => VisibleText.Line($"warning: {doubt}"))).Concat(WarnOfMix());
 
     private IEnumerable<string> WarnOfMix()
     {
@@ -107,7 +111,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
             if (await _lost.IsLostAsync(claim, Leaving, stopping))
             {
-                copies[claim] = await choice.FindAsync(claim, AllowsEmpty, stopping);
+                copies[claim] = await choice.FindAsync(claim, volumes[claim], AllowsEmpty, stopping);
                 bytes += copies[claim].Measure(stopping);
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
@@ -125,14 +129,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
         List<PlacedCopy> newer = await choice.FindNewerAsync(copies.Where(c => _lost.Contains(c.Key.Node)).ToDictionary(),
             Server, stopping);
-        VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer };
+        VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer, Doubts = choice.Doubts };
         if (move.InPlace.Any(claim => _lost.Contains(claim.Node)) && (target ??= Server) != Server)
         {
             throw new UpException($"only {Server} has files of {group}", $"move it to {Server} first");
         }
 
         Dictionary<LocalClaim, KubeObject> sent = group.Claims.Except(move.InPlace).ToDictionary(static c => c, c => volumes[c]);
-        move = move with { Target = await ChooseAsync(group, sent, target, bytes, stopping) };
+        move = move with { Target = await ChooseAsync(move, sent, target, stopping) };
         _planned.Add(move);
         return move;
     }
@@ -218,7 +222,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         Task<string?> FillAsync(IEnumerable<TreeEntry> entries) => _nodes.FillAsync(claim with { Node = move.Target },
             new VolumeProgress(time, Progress).Follow("moving " + claim.Name, entries, stopping), hold, stopping);
 
-        if (move.Copies.TryGetValue(claim, out SavedCopy? copy))
+        if (move.Copies.TryGetValue(claim, out SavedCopy? copy) && copy.LeftOn is null)
         {
             if (await FillAsync(copy.Read(scratch)) is { } flaw)
             {
@@ -229,8 +233,9 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         string? difference = null;
-        await _nodes.CopyAsync([claim], known: [], mayFillDisk: true, entries => difference = FillAsync(entries).GetAwaiter().GetResult(),
-            stopping);
+        void Fill(IEnumerable<TreeEntry> entries) => difference = FillAsync(entries).GetAwaiter().GetResult();
+        await (copy?.LeftOn is var (node, kept) ? _nodes.ReadKeptAsync(node, kept.Deleted, Fill, stopping)
+            : _nodes.CopyAsync([claim], known: [], mayFillDisk: true, Fill, stopping));
         if (difference is not null)
         {
             throw new IOException($"the copy of {claim.Name} differs: {difference}");
@@ -264,9 +269,10 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     }
 
     /// <param name="volumes">The group's volumes whose files must be sent.</param>
-    private async Task<string> ChooseAsync(ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target,
-        long bytes, CancellationToken stopping)
+    private async Task<string> ChooseAsync(
+        VolumeMove move, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target, CancellationToken stopping)
     {
+        (ClaimGroup group, long bytes) = (move.Group, move.Bytes);
         IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
         IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Select(AsPlanned);
         NodeFit fit = new(group.Pods.Count > 0 ? group.Pods : group.Planned, pods, nodes);
@@ -279,7 +285,9 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             long planned = _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
             if (disk is not null)
             {
-                why = !CopyRoom.Fits(bytes, disk, planned) ? $"its disk has too little room for {bytes >> 20} MiB"
+                bool erasesSource = _planned.Append(move).SelectMany(static m => m.Copies.Values)
+                    .Any(copy => copy.LeftOn is var (keeper, kept) && keeper == node.Name && kept.Room < planned + bytes);
+                why = erasesSource || !CopyRoom.Fits(bytes, disk, planned) ? $"its disk has too little room for {bytes >> 20} MiB"
                     : await FindForeignFolderAsync(volumes, node.Name, stopping);
             }
 
@@ -301,7 +309,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
         // Claims that no pod uses may still belong together, as a stopped StatefulSet's do, so those of a namespace get one node.
         bool HasRelative(string node) => group.Claims.Any(claim => claim.Node == node) || (group.Pods.Count == 0
-            && _planned.Exists(move => move.Target == node && move.Group.Pods.Count == 0 && move.Group.Namespace == group.Namespace));
+            && _planned.Exists(m => m.Target == node && m.Group.Pods.Count == 0 && m.Group.Namespace == group.Namespace));
         return choices.MaxBy(choice => (HasRelative(choice.Node), choice.Free)).Node;
     }
 

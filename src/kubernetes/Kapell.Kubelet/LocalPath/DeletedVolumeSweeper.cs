@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using Kapell.Client.Queues;
 using Kapell.Kubelet.Files;
+using Kapell.Kubelet.Server;
 using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
@@ -34,6 +35,28 @@ internal sealed class DeletedVolumeSweeper(
 
     /// <summary>The free bytes below which deleted volumes are erased early.</summary>
     public static long ReserveOf(long diskBytes) => Math.Max(diskBytes / 6, Math.Clamp(diskBytes / 4, ReserveMin, ReserveMax));
+
+    /// <summary>Measures the folders, in the order in which a disk that fills up loses them.</summary>
+    public static List<KeptFolder> Survey(DeletedVolumes deleted, Func<string, FileSystemUsage?> fileSystem)
+    {
+        if (fileSystem(deleted.Folder) is not { } disk)
+        {
+            return [];
+        }
+
+        (DeletedVolume Deleted, long Bytes)[] all = [.. deleted.List()
+            .Where(static volume => !DeletedVolumes.IsBeingErased(volume) && VolumeEndpoint.IsName(volume.Volume))
+            .Select(static volume => (volume, Bytes: Measure(volume))).OrderBy(sized => sized.Bytes <= TinyOf(disk))];
+        (long free, long left) = (disk.AvailableBytes, all.Sum(static sized => sized.Bytes));
+        List<KeptFolder> folders = [];
+        foreach ((DeletedVolume volume, long bytes) in all)
+        {
+            folders.Add(new KeptFolder(volume, bytes, Room: free - (left <= TinyOf(disk) ? ReserveMin : ReserveOf(disk.CapacityBytes))));
+            (free, left) = (free + bytes, left - bytes);
+        }
+
+        return folders;
+    }
 
     public Task RunAsync(CancellationToken stopping)
     {
@@ -85,6 +108,14 @@ internal sealed class DeletedVolumeSweeper(
     }
 
     public void Dispose() => _queue.Dispose();
+
+    private static long TinyOf(FileSystemUsage? disk) => (disk?.CapacityBytes ?? 0) / 1000;
+
+    private static long Measure(DeletedVolume volume)
+    {
+        using OpenFolder folder = OpenFolder.Open(volume.Path);
+        return folder.BytesUsed();
+    }
 
     private string? WhyErased(DeletedVolume volume)
     {
@@ -146,7 +177,7 @@ internal sealed class DeletedVolumeSweeper(
     {
         try
         {
-            long bytes = (fileSystem(deleted.Folder)?.CapacityBytes ?? 0) / 1000;
+            long bytes = TinyOf(fileSystem(deleted.Folder));
             return volumes.All(volume => (bytes -= SizeOf(volume)) >= 0);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -159,8 +190,7 @@ internal sealed class DeletedVolumeSweeper(
     {
         if (!_sizes.TryGetValue(volume.Path, out long bytes))
         {
-            using OpenFolder folder = OpenFolder.Open(volume.Path);
-            _sizes[volume.Path] = bytes = folder.BytesUsed();
+            _sizes[volume.Path] = bytes = Measure(volume);
         }
 
         return bytes;

@@ -6,7 +6,10 @@ namespace Kapell.Kubelet.LocalPath;
 /// <summary>The folder of a deleted volume. Its name is <c>VOLUME.NUMBER.UNTIL.CLAIM</c>, with the time in Unix seconds.</summary>
 /// <param name="Number">The order of the deletions, which no clock can confuse.</param>
 /// <param name="Claim">The UID of the volume's last claim. A restored volume keeps its name, but its claim gets a new UID.</param>
-internal sealed record DeletedVolume(string Path, string Volume, long Number, long Until, string Claim);
+internal sealed record DeletedVolume(string Path, string Volume, long Number, long Until, string Claim)
+{
+    public string Name => System.IO.Path.GetFileName(Path);
+}
 
 /// <summary>Says which deletion of a volume a restore takes.</summary>
 /// <param name="Claim">The UID of the claim that is restored.</param>
@@ -143,9 +146,8 @@ internal sealed class DeletedVolumes(string volumes)
         }
     }
 
-    private static string UidOf(string claim) => Guid.TryParseExact(claim, "D", out Guid uid) ? $"{uid}" : "none";
-
-    private static DeletedVolume? Parse(string path)
+    /// <returns>Null if the path's name is not that of a deleted volume.</returns>
+    public static DeletedVolume? Parse(string path)
     {
         static long? Number(string text) =>
             long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
@@ -160,6 +162,8 @@ internal sealed class DeletedVolumes(string volumes)
         bool isOurs = volume.StartsWith("pvc-", StringComparison.Ordinal) || volume.StartsWith(Erasing, StringComparison.Ordinal);
         return isOurs ? new DeletedVolume(path, volume, order, until, claim) : null;
     }
+
+    private static string UidOf(string claim) => Guid.TryParseExact(claim, "D", out Guid uid) ? $"{uid}" : "none";
 
     private string PathOf(DeletedVolume deleted) => Path.Combine(Folder,
         string.Create(CultureInfo.InvariantCulture, $"{deleted.Volume}.{deleted.Number}.{deleted.Until}.{deleted.Claim}"));

@@ -17,6 +17,9 @@ internal static class VolumeHold
     /// <summary>The annotation of a volume that names the nodes whose folders of it are outdated, with commas between.</summary>
     public const string OldCopy = "kapell.io/old-copy-on";
 
+    /// <summary>The annotation of a volume with the node from which its files were last moved, a space, and the time.</summary>
+    public const string MovedFrom = "kapell.io/moved-from";
+
     public const string Hostname = "kubernetes.io/hostname";
 
     /// <returns>Null if no command holds the volume.</returns>
@@ -30,6 +33,11 @@ internal static class VolumeHold
     /// <summary>A node that is down stays listed, because it may miss any number of moves.</summary>
     public static string[] OldCopiesOf(KubeObject volume) =>
         volume.Annotations.GetValueOrDefault(OldCopy, "").Split(',', StringSplitOptions.RemoveEmptyEntries);
+
+    /// <returns>Null if the volume has never moved from a living node.</returns>
+    public static (string Node, DateTimeOffset Time)? LastMoveOf(KubeObject volume) =>
+        volume.Annotations.GetValueOrDefault(MovedFrom, "").Split(' ') is [string node, string text]
+        && KubeTime.TryParse(text, out DateTimeOffset time) ? (node, time) : null;
 
     /// <summary>The node affinity of a volume on a node.</summary>
     /// <param name="hold">Null lets pods use the volume.</param>

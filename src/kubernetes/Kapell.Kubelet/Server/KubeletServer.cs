@@ -7,6 +7,7 @@ using Grpc.Core;
 using Kapell.Client.Certificates;
 using Kapell.Component.Access;
 using Kapell.Kubelet.Cri;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
 using Kapell.Kubelet.Pods;
@@ -39,6 +40,7 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly ContainerLogs _logs;
     private readonly VolumeEndpoint _volumes;
     private readonly CopyEndpoint _copies;
+    private readonly KeptEndpoint _kept;
     private readonly StreamEndpoints _streams;
     private readonly StatsEndpoints _stats;
     private readonly ILogger _log;
@@ -56,6 +58,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
         _volumes = new VolumeEndpoint(options.LocalPathDir, services.Client, services.Freezer, time);
+        _kept = new KeptEndpoint(new DeletedVolumes(options.LocalPathDir));
         _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);
         _streams = new StreamEndpoints(cri, services.Reader, options, time);
@@ -211,6 +214,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
         ["runningpods"] => PodsAsync(context),
+        ["localVolumes", DeletedVolumes.FolderName] when _options.LocalPathDir.Length > 0 => _kept.ListAsync(context),
+        ["localVolumes", DeletedVolumes.FolderName, string name] when _options.LocalPathDir.Length > 0 => _kept.SendAsync(context, name),
         ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 => _volumes.ServeAsync(context, volume),
         ["localVolumes", string volume, "usage"] when _options.LocalPathDir.Length > 0 => _volumes.UsageAsync(context, volume),
         ["localVolumes", string volume, "companions"] when _options.LocalPathDir.Length > 0 => _copies.CompanionsAsync(context, volume),

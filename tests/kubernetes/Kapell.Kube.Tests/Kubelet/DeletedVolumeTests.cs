@@ -121,6 +121,30 @@ public sealed class DeletedVolumeTests : IDisposable
         _folder.Dispose();
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_survey_foretells_at_which_byte_a_folder_is_erased(int place)
+    {
+        const long Capacity = 8 * GiB;
+        Delete("pvc-tiny", "rows");
+        Delete("pvc-old", new string('a', 9 << 20));
+        Delete("pvc-new", new string('b', 10 << 20));
+        _disk = static () => new(AvailableBytes: 3 * GiB, Capacity, 0, 0, 0);
+        KeptFolder[] survey = [.. DeletedVolumeSweeper.Survey(_deleted, _ => _disk()).Select(static f => KeptFolder.Parse(f.ToLine()))];
+        Assert.Equal(["pvc-old", "pvc-new", "pvc-tiny"], survey.Select(static folder => folder.Deleted.Volume));
+
+        long written = survey[place].Room;
+        _disk = () => new((3 * GiB) - written + survey.Where(f => !Kept.Contains(f.Deleted.Volume)).Sum(f => f.Bytes), Capacity, 0, 0, 0);
+        Pass(TimeSpan.Zero);
+        Assert.Contains(survey[place].Deleted.Volume, Kept);
+
+        written++;
+        Pass(TimeSpan.Zero);
+        Assert.DoesNotContain(survey[place].Deleted.Volume, Kept);
+    }
+
     private void Delete(string volume, string text, string claim = "")
     {
         _folder.Write($"{volume}/file", text);
