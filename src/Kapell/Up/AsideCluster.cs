@@ -60,7 +60,7 @@ internal sealed class AsideCluster : IAsyncDisposable
     {
         ClusterLayout layout = new(folder);
         MachineCheck.Prepare(layout);
-        ClusterOptions options = ClusterOptions.OnLoopback(folder, Name);
+        ClusterOptions options = ClusterOptions.OnLoopback(folder, Name) with { Durable = false }; // which needs no reserve on the disk
         ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, Volumes = volumes };
         BackupFacts facts = await reader.RestoreAsync(
             backup, phrase, at, new Dictionary<string, string> { ["node-name"] = Name },

@@ -74,9 +74,10 @@ internal static class BackupSource
     /// <summary>Downloads the repository to which a downloaded copy links, beside it.</summary>
     /// <param name="file">The result of <see cref="FetchAsync"/>.</param>
     /// <param name="elsewhere">The value of <c>--download-dir</c>; null downloads beside the file.</param>
+    /// <param name="sparesDisk">True if a running node shares the file's disk.</param>
     /// <returns>Null if nothing was downloaded.</returns>
     public static async Task<DownloadFolder?> FetchRepositoryAsync(
-        string source, string file, string phrase, string? elsewhere, CancellationToken stopping)
+        string source, string file, string phrase, string? elsewhere, bool sparesDisk, CancellationToken stopping)
     {
         if (UrlOf(source) is not { } copy || !NeedsRepository(file, phrase))
         {
@@ -91,7 +92,14 @@ internal static class BackupSource
         try
         {
             IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
-            await new RepositoryMirror(repository, bucket, BackupCopies.PrefixOf(server, beside), objects).DownloadAsync(stopping);
+            RepositoryMirror mirror = new(repository, bucket, BackupCopies.PrefixOf(server, beside), objects);
+            DriveInfo disk = new(DurableFile.ParentOf(file));
+            if (sparesDisk && elsewhere is null && mirror.Bytes > CopyRoom.ForRestore(disk.AvailableFreeSpace, disk.TotalSize))
+            {
+                throw new IOException($"this disk cannot spare {mirror.Bytes >> 20} MiB");
+            }
+
+            await mirror.DownloadAsync(stopping);
             return download;
         }
         catch (IOException e)

@@ -5,10 +5,12 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restic;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Lifecycle;
 using Kapell.Node.Status;
+using Kapell.Storage;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Memory;
 
@@ -32,7 +34,8 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         {
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
                 Timeline.End, null);
-            using DownloadFolder? download = await BackupSource.FetchRepositoryAsync(source, file, phrase, downloadDir, stopping);
+            using DownloadFolder? download =
+                await BackupSource.FetchRepositoryAsync(source, file, phrase, downloadDir, sparesDisk: true, stopping);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
             VolumeRestore volumes = new(scratch, new VolumeProgress(time, Console.Error.WriteLine), stopping) { IsTrial = true };
@@ -75,6 +78,13 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 throw new UpException($"the volumes above cannot be tried in {scratch}; the backup may be whole", "make room there");
             }
 
+            if (volumes.Faults.Count > 0 && download is not null && FindMendable(file, phrase) is [_, ..] packs)
+            {
+                throw new UpException($"{source} restores without the volumes above, because packs in the bucket are damaged",
+                    $"in this server's folder of volumes there, delete {string.Join(' ', packs)}. "
+                        + "After kapell backup save, the server uploads them again");
+            }
+
             if (volumes.Faults.Count > 0)
             {
                 throw new UpException($"{source} restores without the volumes above",
@@ -86,6 +96,16 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 throw new UpException($"{source} restores without the parts above", "kapell backup save makes a new one");
             }
         });
+    }
+
+    /// <summary>Names the damaged packs of a downloaded repository that are intact on this server.</summary>
+    private string[] FindMendable(string file, string phrase)
+    {
+        using Repository copy = new(Path.Combine(DurableFile.ParentOf(file), VolumeRepository.NameOf(phrase)), phrase);
+        using Repository own = new(VolumeRepository.FolderOf(layout, phrase), phrase);
+        return [.. copy.List(Repository.Packs).Intersect(own.List(Repository.Packs))
+            .Where(pack => !copy.IsIntact(Repository.Packs, pack) && own.IsIntact(Repository.Packs, pack))
+            .Select(pack => Path.GetRelativePath(copy.Folder, copy.PathOf(Repository.Packs, pack)))];
     }
 
     /// <summary>Checks that each object that has not changed since the backup's revision is the same in the backup.</summary>

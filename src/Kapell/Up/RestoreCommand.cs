@@ -202,7 +202,7 @@ internal static class RestoreCommand
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
             using DownloadFolder? download =
-                await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, options.DownloadDir, default);
+                await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, options.DownloadDir, sparesDisk: false, default);
             ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
             if (restore.LacksParts && options.AcceptDamage is null)

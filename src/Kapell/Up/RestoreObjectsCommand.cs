@@ -60,7 +60,8 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             string[] phrases = typedPhrase is null ? BackupSource.PhrasesOn(layout) : [typedPhrase];
             string fetched = await BackupSource.FetchAsync(source, scratch, at is not null, stopping);
             (string file, string phrase) = BackupSource.Choose(fetched, phrases, at, acceptDamage);
-            using DownloadFolder? download = await BackupSource.FetchRepositoryAsync(source, file, phrase, DownloadDir, stopping);
+            using DownloadFolder? download =
+                await BackupSource.FetchRepositoryAsync(source, file, phrase, DownloadDir, sparesDisk: true, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
             VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false, At = at };
             await using AsideCluster aside = await AsideCluster.OpenAsync(

@@ -220,7 +220,8 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.Copies.Values).Any(static copy => copy.Damage is not null))
         {
             throw new UpException("nothing has moved, because a newest copy is damaged",
-                "run the command on another server that kapell volumes names; or here without --yes, to confirm the older copy");
+                "run the command on another server that kapell volumes names. If it names a bucket: kapell remove NODE --abandon-volumes, "
+                    + "then kapell restore URL --at now --only NAMESPACE/pvc/NAME. Or confirm the older copy here, without --yes");
         }
 
         if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.Doubts).FirstOrDefault() is { } doubt)

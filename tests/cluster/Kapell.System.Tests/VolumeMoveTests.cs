@@ -176,6 +176,15 @@ public sealed class VolumeMoveTests
             """);
         await server.RefusesAsync("erase those that it has kept of the deleted claim orders/data", Undo + "photos");
         await server.SaysAsync("as they were when it was deleted", Undo + "orders");
+        foreach ((Shell full, string name) in ((Shell, string)[])[(node, "node1"), (server, "server")])
+        {
+            await full.RunAsync("""
+                cd /var/lib/kapell; set -- $(df -B1M --output=size,avail . | tail -1); fallocate -l $(($2 - $1 * 15 / 100 - 50))M tight
+                """);
+            await server.RefusesAsync($"that the disk of {name} can spare", Undo + "photos");
+            await full.RunAsync("rm /var/lib/kapell/tight");
+        }
+
         await server.SaysAsync("from the backup, on node1", Undo + "photos");
         await node.SaysAsync("^photos orders$", $"rm /var/lib/kapell/filler; cat {photos}/photos {orders}/orders | xargs");
 

@@ -21,6 +21,13 @@ internal static class CopyRoom
         return isOfNode && free >= pressure ? Math.Max(reserve, Math.Min(total / 6, (free + pressure) / 2)) : reserve;
     }
 
+    /// <summary>A restore takes more than a copy: all that causes no DiskPressure, and on a disk that is past that, nearly all.</summary>
+    public static long ForRestore(long free, long total)
+    {
+        long pressure = (long)(total * PressureShare);
+        return Math.Max(0, free - (free >= pressure ? pressure : Math.Min(total / 20, 1L << 30)));
+    }
+
     public static long ReserveIn(string folder, ClusterLayout layout)
     {
         DriveInfo disk = new(folder);

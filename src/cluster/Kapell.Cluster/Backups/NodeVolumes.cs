@@ -232,6 +232,20 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             ? new VolumeUsage(bytes, left, capacity) : throw new IOException($"node {claim.Node} gives no sizes");
     }
 
+    /// <returns>Null for a node of an earlier release, which does not tell its room.</returns>
+    public async Task<WriteLimit?> FindLimitAsync(string node, CancellationToken stopping)
+    {
+        try
+        {
+            VolumeUsage disk = await MeasureAsync(new LocalClaim("", "pvc-none", node, IsProvisioned: true), SilenceMax, stopping);
+            return WriteLimit.OfDisk(node, disk.DiskFree, disk.DiskBytes);
+        }
+        catch (IOException)
+        {
+            return null; // If the node is gone instead, the write reports that.
+        }
+    }
+
     private static bool IsTar(HttpResponseMessage answer) => !answer.Headers.Contains(TreeArchive.Header);
 
     private static VolumeContent ContentOf(HttpResponseMessage answer) => answer.StatusCode switch

@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
@@ -56,5 +57,5 @@ internal sealed class ScratchFolder : IDisposable
         }
     }
 
-    private static string PathIn(ClusterLayout layout) => System.IO.Path.Combine(layout.DataDir, "restore-aside");
+    private static string PathIn(ClusterLayout layout) => System.IO.Path.Combine(layout.DataDir, DeletedVolumes.Scratch);
 }

@@ -20,6 +20,8 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
     private readonly Dictionary<string, long> _there =
         objects.Where(o => o.Name.StartsWith(prefix, StringComparison.Ordinal)).ToDictionary();
 
+    public long Bytes => _there.Values.Sum();
+
     /// <summary>The packs that were not uploaded, because a damaged one would hide the blobs that replace it.</summary>
     public HashSet<BlobId> DamagedPacks { get; } = [];
 

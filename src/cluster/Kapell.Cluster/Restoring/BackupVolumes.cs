@@ -46,8 +46,18 @@ internal sealed class BackupVolumes(
 
     public bool IsKept(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).Find(volume, wanted) is not null;
 
-    public IEnumerable<KeptFolder> ListKept() =>
-        Platform.IsLinux ? DeletedVolumeSweeper.Survey(new DeletedVolumes(folder), FileSystemUsage.Of) : [];
+    public IEnumerable<KeptFolder> ListKept()
+    {
+        Dispose(); // The last volume may have left files, which would count as used room.
+        return Platform.IsLinux ? DeletedVolumeSweeper.Survey(new DeletedVolumes(folder), FileSystemUsage.Of) : [];
+    }
+
+    /// <inheritdoc cref="WriteLimit.OfDisk"/>
+    public WriteLimit LimitOn(string server, string role)
+    {
+        DriveInfo disk = new(Directory.CreateDirectory(folder).FullName);
+        return WriteLimit.OfDisk(server, disk.AvailableFreeSpace, disk.TotalSize, role);
+    }
 
     /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
     public bool TryTakeBack(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).TryTakeBack(volume, wanted);
@@ -121,7 +131,8 @@ internal sealed class BackupVolumes(
         restore.Warnings.ForEach(output.WriteLine);
         if (!Path.Exists(Path.Combine(_staging, volume)))
         {
-            throw new UpException(restore.Faults.FirstOrDefault($"the backup has no volume {volume}"), "choose another backup");
+            throw new UpException(restore.Faults.FirstOrDefault($"the backup has no volume {volume}"),
+                restore.HasLocalFault ? $"make room in {folder} on this server, or mend that disk" : "choose another backup");
         }
 
         if (!restore.Has(volume))

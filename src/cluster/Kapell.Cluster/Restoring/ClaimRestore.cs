@@ -84,7 +84,11 @@ internal sealed class ClaimRestore(
         }
 
         saved = await Kept.FollowMoveAsync(saved, stopping);
-        await (AllowsMixed ? Task.CompletedTask : Kept.RefuseMixedAsync(saved, stopping));
+        if (!AllowsMixed)
+        {
+            await Kept.RefuseMixedAsync(saved, stopping);
+        }
+
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
         string? note = !VolumeRelocation.IsLocalPath(saved) ? null
@@ -231,11 +235,22 @@ internal sealed class ClaimRestore(
     /// <summary>Puts the backup's files of a claim on its node.</summary>
     private async Task WriteAsync(LocalClaim claim, CancellationToken stopping)
     {
-        if (!isDryRun)
+        if (isDryRun)
         {
-            WriteLimit? limit = await Kept.FindLimitAsync(claim, stopping);
-            await (claim.Node == node ? files.RestoreAsync(claim.Volume, limit, stopping) : files.SendAsync(claim, nodes, limit, stopping));
+            return;
         }
+
+        List<WriteLimit?> limits = [await Kept.FindLimitAsync(claim, stopping)];
+        if (claim.Node == node)
+        {
+            limits.Add(files.LimitOn(node, role: ""));
+            await files.RestoreAsync(claim.Volume, limits.MinBy(static limit => limit?.Room), stopping);
+            return;
+        }
+
+        limits.Add(await nodes.FindLimitAsync(claim.Node, stopping));
+        limits.Add(files.LimitOn(node, role: $", where they are unpacked for {claim.Node}"));
+        await files.SendAsync(claim, nodes, limits.MinBy(static limit => limit?.Room), stopping);
     }
 
     /// <summary>Gives a claim whose folder is missing an empty one.</summary>

@@ -168,30 +168,29 @@ internal sealed class KeptFiles(
         }
     }
 
-    /// <summary>Finds the first folder that a volume's files would cost, of those that the restore of another claim would take.</summary>
+    /// <summary>Finds the first kept folder that a volume's files would cost.</summary>
     /// <remarks>The files are unpacked on this server, whichever node gets them.</remarks>
     public async Task<WriteLimit?> FindLimitAsync(LocalClaim claim, CancellationToken stopping)
     {
         IEnumerable<KeptFolder> far = claim.Node == node ? [] : await nodes.ListKeptAsync(claim.Node, stopping);
-        IEnumerable<(string Node, KeptFolder Folder)> all =
-            files.ListKept().Select(kept => (node, kept)).Concat(far.Select(kept => (claim.Node, kept)));
-        foreach ((string keeper, KeptFolder kept) in all.OrderBy(static place => place.Folder.Room))
+        IEnumerable<(string Node, KeptFolder Folder)> others =
+            files.ListKept().Select(kept => (Node: node, Folder: kept)).Concat(far.Select(kept => (Node: claim.Node, Folder: kept)))
+                .Where(place => place.Folder.Deleted is { Claim: not DeletedVolumes.Replaced } own && own.Volume != claim.Volume);
+        foreach ((string keeper, KeptFolder kept) in others.OrderBy(static place => place.Folder.Room))
         {
             string volume = kept.Deleted.Volume;
-            if (volume != claim.Volume && kept.Deleted.Claim != DeletedVolumes.Replaced
-                && await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, new("", volume), stopping) is { } saved
-                && LocalClaims.Of(saved) is { } other && IsWanted(saved))
+            KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, new("", volume), stopping);
+            bool getsBackupsFiles = !isUndo && files.IsSaved(volume)
+                && saved?.Spec.Get("claimRef").Text("namespace") == backup.Namespace.Name;
+            if (!getsBackupsFiles)
             {
-                return new WriteLimit(keeper, other.Name, kept);
+                string? name = saved is null ? null : LocalClaims.Of(saved)?.Name;
+                return WriteLimit.OfKept(keeper, kept, name is null ? $"the deleted volume {volume}" : $"the deleted claim {name}");
             }
         }
 
         return null;
     }
-
-    /// <summary>False if the user has asked for the backup's files in place of the volume's kept ones.</summary>
-    private bool IsWanted(KubeObject saved) => isUndo || !files.IsSaved(saved.Name)
-        || (files.At is not null && saved.Spec.Get("claimRef").Text("namespace") != backup.Namespace.Name);
 
     /// <summary>Returns another node that has a claim of the same pod, unless this claim's own node has its files.</summary>
     private async Task<string?> FindCompanionsNodeAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)

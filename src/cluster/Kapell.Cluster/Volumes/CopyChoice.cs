@@ -128,7 +128,7 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
                     + (!Directory.Exists(repository) ? ""
                         : $". For the intact files, with the recovery phrase as the password: restic -r {ShellText.Quote(repository)} "
                             + $"restore latest --tag claim:{claim.Name} --target {ShellText.Quote(layout.Volumes)}. Delete the files that "
-                            + "it reports, which are incomplete, and run the same command again with this server as the target"));
+                            + $"it reports, which are incomplete. Then kapell remove {claim.Node} --move-volumes takes the others"));
         }
     }
 

@@ -234,8 +234,15 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
         string? difference = null;
         void Fill(IEnumerable<TreeEntry> entries) => difference = FillAsync(entries).GetAwaiter().GetResult();
-        await (copy?.LeftOn is var (node, kept) ? _nodes.ReadKeptAsync(node, kept.Deleted, Fill, stopping)
-            : _nodes.CopyAsync([claim], known: [], mayFillDisk: true, Fill, stopping));
+        if (copy?.LeftOn is var (node, kept))
+        {
+            await _nodes.ReadKeptAsync(node, kept.Deleted, Fill, stopping);
+        }
+        else
+        {
+            await _nodes.CopyAsync([claim], known: [], mayFillDisk: true, Fill, stopping);
+        }
+
         if (difference is not null)
         {
             throw new IOException($"the copy of {claim.Name} differs: {difference}");

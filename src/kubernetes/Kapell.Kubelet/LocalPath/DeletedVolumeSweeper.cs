@@ -1,7 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Client.Queues;
 using Kapell.Kubelet.Files;
-using Kapell.Kubelet.Server;
 using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
@@ -15,7 +14,7 @@ internal sealed class DeletedVolumeSweeper(
     /// <summary>A folder stays this much longer than the wall clock says, so that a clock that is briefly wrong erases nothing.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromHours(1);
 
-    private const long ReserveMin = 1L << 30, ReserveMax = 10L << 30;
+    private const long LastReserve = 256L << 20, ReserveMin = 1L << 30, ReserveMax = 10L << 30;
     private const long FastDiskBytesPerSecond = 1L << 30;
     private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(1), PauseMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(10);
@@ -45,7 +44,7 @@ internal sealed class DeletedVolumeSweeper(
         }
 
         (DeletedVolume Deleted, long Bytes)[] all = [.. deleted.List()
-            .Where(static volume => !DeletedVolumes.IsBeingErased(volume) && VolumeEndpoint.IsName(volume.Volume))
+            .Where(static volume => !DeletedVolumes.IsBeingErased(volume) && !volume.Name.Any(char.IsWhiteSpace))
             .Select(static volume => (volume, Bytes: Measure(volume))).OrderBy(sized => sized.Bytes <= TinyOf(disk))];
         (long free, long left) = (disk.AvailableBytes, all.Sum(static sized => sized.Bytes));
         List<KeptFolder> folders = [];
@@ -160,6 +159,12 @@ internal sealed class DeletedVolumeSweeper(
         if (fileSystem(deleted.Folder) is not { CapacityBytes: > 0 } disk)
         {
             return 0;
+        }
+
+        // The temporary files of a restore must not cost the folders that it is about to take.
+        if (deleted.IsRoomBorrowed)
+        {
+            return disk.AvailableBytes - LastReserve;
         }
 
         if (disk.InodesFree < disk.Inodes / 8)

@@ -45,12 +45,18 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>Stands for the claim of a folder that a move or a restore has replaced. No undo takes such a folder.</summary>
     public const string Replaced = "replaced";
 
+    /// <summary>The folder beside the volumes' one in which a restore or a verification has its temporary files.</summary>
+    public const string Scratch = "restore-aside";
+
     /// <summary>The prefix that replaces <c>pvc-</c> when the erasure begins, so that no restore takes a part of the files.</summary>
     private const string Erasing = "old-";
 
     public static readonly TimeSpan UsualKeep = TimeSpan.FromDays(7);
 
     public string Folder { get; } = Path.Combine(volumes, FolderName);
+
+    /// <summary>True while there is a <see cref="Scratch"/> folder. A running server deletes that of a killed command.</summary>
+    public bool IsRoomBorrowed => Directory.Exists(Path.Combine(DurableFile.ParentOf(volumes), Scratch));
 
     public static bool IsBeingErased(DeletedVolume deleted) => deleted.Volume.StartsWith(Erasing, StringComparison.Ordinal);
 

@@ -121,6 +121,24 @@ public sealed class DeletedVolumeTests : IDisposable
         _folder.Dispose();
     }
 
+    [Fact]
+    public void The_temporary_files_of_a_restore_cost_no_folder_until_the_disk_is_full()
+    {
+        DeletedVolumes deleted = new(_folder["volumes"]);
+        using DeletedVolumeSweeper sweeper = new(deleted, _ => _disk(), _time, new TestLog());
+        _folder.Write("volumes/pvc-a/file", "rows");
+        _folder.Write($"{DeletedVolumes.Scratch}/store", "objects");
+        Assert.True(deleted.TryKeep("pvc-a", "", DateTimeOffset.MaxValue));
+
+        _disk = static () => new(AvailableBytes: GiB / 2, CapacityBytes: 100 * GiB, 0, 0, 0);
+        sweeper.Sweep(TestContext.Current.CancellationToken);
+        Assert.Single(deleted.List());
+
+        _disk = static () => new(AvailableBytes: GiB / 8, CapacityBytes: 100 * GiB, 0, 0, 0);
+        sweeper.Sweep(TestContext.Current.CancellationToken);
+        Assert.Empty(deleted.List());
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
