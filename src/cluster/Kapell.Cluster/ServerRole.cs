@@ -26,6 +26,7 @@ internal sealed class ServerRole : MachineRole
     private readonly ServerMember _member;
     private readonly ManifestFolder? _manifests;
     private readonly CacheWatchdog _watchdog = new();
+    private KubeObject? _node; // as last seen; null unless it is a real one
 
     public ServerRole(ClusterOptions options, IClusterNodes nodes, TimeProvider time, TextWriter output)
         : base(options, time, output)
@@ -434,6 +435,7 @@ internal sealed class ServerRole : MachineRole
         static bool IsOfNode(string part) => part is not ("etcd" or "apiserver");
     }
 
+    /// <summary>Reads the Node, and gives one that has replaced a deleted one its role.</summary>
     /// <returns>The Node's pod CIDR; null also if the API does not answer, which <c>kapell status</c> finds by itself.</returns>
     private async Task<string?> FindRangeAsync(CancellationToken stopping)
     {
@@ -442,6 +444,12 @@ internal sealed class ServerRole : MachineRole
             // The duty of the store waits for this one's turn to end.
             KubeObject? node = await Api.UseAsync(client => client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping)
                 .WaitAsync(TimeSpan.FromSeconds(3), Time, stopping));
+            if (node is not null && _node is { } former)
+            {
+                _node = await Api.UseAsync(client => NodeMarks.PassOnServerRoleAsync(client, former, node, stopping)
+                    .WaitAsync(TimeSpan.FromSeconds(3), Time, stopping));
+            }
+
             return NodeRange.RangeOf(node?.ToNode());
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
@@ -499,7 +507,7 @@ internal sealed class ServerRole : MachineRole
                 stored = Platform.IsLinux ? await client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping) : null;
                 if (isReal && stored is not null)
                 {
-                    stored = await NodeMarks.GiveServerRoleAsync(client, stored, stopping);
+                    _node = stored = await NodeMarks.GiveServerRoleAsync(client, stored, stopping);
                 }
             }, stopping);
         }

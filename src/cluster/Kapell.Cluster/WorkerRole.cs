@@ -40,6 +40,8 @@ internal sealed class WorkerRole(
 
     public override IEnumerable<Duty> Duties => [new("node", "NodeDutyFailed", Period, FollowClusterAsync) { IsExclusive = true }];
 
+    private bool HasNewInvitation => invitation is not null && !new JoinedFile(Layout).HasUsed(invitation);
+
     public override void CheckFolder()
     {
         if (Directory.Exists(Layout.Etcd))
@@ -168,12 +170,17 @@ internal sealed class WorkerRole(
             catch (StatusException e) when (IsRemoval(e))
             {
                 // A supervisor repeats the first command. Only a new invitation is a person's word that the node may come back.
-                if (invitation is null || new JoinedFile(Layout).HasUsed(invitation))
+                if (!HasNewInvitation)
                 {
                     throw Removed(e);
                 }
 
                 needsNew = _certificates.WasRemoved = true;
+                return e.Message;
+            }
+            catch (StatusException e) when (e.Code == 401 && isKept && HasNewInvitation)
+            {
+                needsNew = true; // Whatever is wrong with the certificate, a person has brought the means to replace it.
                 return e.Message;
             }
         }, stopping);

@@ -5,7 +5,9 @@ namespace Kapell.Storage;
 /// <summary>Classifies the error codes of failed file operations: errno on Unix, HRESULT on Windows.</summary>
 internal static class DiskError
 {
+    private const int InputOutput = 5;
     private const int NoSpace = 28;
+    private const int ReadOnly = 30;
     private const int QuotaExceeded = 122;
     private const int QuotaExceededOnMac = 69;
     private const int InUse = 11; // EAGAIN from flock
@@ -27,6 +29,9 @@ internal static class DiskError
         || (OperatingSystem.IsMacOS() && e.HResult == QuotaExceededOnMac)
         // On Unix the HResult is the errno, except for the few that have a Windows name.
         || (!OperatingSystem.IsWindows() && Marshal.GetLastSystemError() == NoSpace);
+
+    /// <summary>True if a Linux file system has failed, or has become read-only.</summary>
+    public static bool IsBroken(IOException e) => e.HResult is InputOutput or ReadOnly;
 
     /// <summary>True if deleting a directory failed because it has entries.</summary>
     public static bool IsNotEmpty(IOException e) =>

@@ -16,6 +16,12 @@ internal sealed class ClusterChoice(ClusterLayout layout, string nodeName, TimeS
     public async Task<(ClusterFacts Cluster, string Note)> FindAsync(JoinRequest? invitation, CancellationToken stopping)
     {
         ClusterFacts? before = new JoinedFile(layout).Read();
+        if (before is not null)
+        {
+            _certificates.Repair(NodeCertificates.Client, before.AuthorityPem);
+            _certificates.Repair(NodeCertificates.Serving, before.AuthorityPem);
+        }
+
         ClusterFacts? usable = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
         if (usable is not null && (invitation is null || !BringsNews(invitation, usable)))
         {

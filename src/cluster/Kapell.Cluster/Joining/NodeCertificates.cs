@@ -31,6 +31,22 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         Read(name) is { } certificate && certificate.NotAfter.ToUniversalTime() > time.GetUtcNow().UtcDateTime
         && certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false) == UserName && IsSignedBy(certificate, authorityPem);
 
+    /// <summary>A certificate has a copy in its key's file. If the two differ, the intact one replaces the other.</summary>
+    public void Repair(string name, string authorityPem)
+    {
+        if (!File.Exists(layout.PkiFile(name + ".key")) || !File.Exists(layout.PkiFile(name + ".crt")))
+        {
+            return;
+        }
+
+        (string copy, string key) = KeyPairFiles.Read(layout, name);
+        string[] both = [copy, File.ReadAllText(layout.PkiFile(name + ".crt"))];
+        if (both[0] != both[1] && Array.Find(both, certificate => IsIntact(certificate, key, authorityPem)) is { } intact)
+        {
+            KeyPairFiles.Write(layout, name, intact, key, durable: true);
+        }
+    }
+
     /// <summary>Explains to the user why <see cref="IsGood"/> rejects a certificate.</summary>
     public string FaultOf(string name) => Read(name) is not { } certificate ? "it is missing or damaged"
         : certificate.NotAfter.ToUniversalTime() <= time.GetUtcNow().UtcDateTime
@@ -134,6 +150,19 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
             return null; // damaged, or key and certificate do not match: the caller requests a new one
+        }
+    }
+
+    private static bool IsIntact(string certificatePem, string key, string authorityPem)
+    {
+        try
+        {
+            using X509Certificate2 certificate = TlsCertificate.FromPem(certificatePem, key);
+            return IsSignedBy(certificate, authorityPem);
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            return false;
         }
     }
 

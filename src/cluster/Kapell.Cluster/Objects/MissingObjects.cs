@@ -11,7 +11,7 @@ namespace Kapell.Cluster.Objects;
 /// <param name="list">Lists the objects at a path; null if that fails.</param>
 internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
 {
-    private const string Networking = "/apis/networking.k8s.io/v1/";
+    private const string Networking = "/apis/networking.k8s.io/v1/", Rbac = "/apis/rbac.authorization.k8s.io/v1/";
     private readonly List<ProblemException> _unread = [];
 
     /// <param name="runs">True for the name of a part that is switched on.</param>
@@ -37,6 +37,12 @@ internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
             && (await ListAsync("/api/v1/persistentvolumeclaims"))?.FirstOrDefault(WaitsForLocalPath) is { } claim)
         {
             faults.Add($"the StorageClass local-path was deleted, so the claim {KubeObject.From(claim).Key} gets no volume");
+        }
+
+        string workers = Grant.Workers([]).Role;
+        if (await LacksAsync(Rbac + "clusterrolebindings", workers) && !await LacksAsync(Rbac + "clusterroles", workers))
+        {
+            faults.Add($"the ClusterRoleBinding {workers} was deleted, so workers cannot run their network and volumes");
         }
 
         return [.. faults.Select(fault => new ProblemException(fault, next)), .. _unread];

@@ -35,14 +35,14 @@ internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IRead
     /// </summary>
     public static async Task<KubeObject> GiveServerRoleAsync(KubeClient client, KubeObject node, CancellationToken stopping)
     {
-        if (node.Labels.ContainsKey(ServerLabel) || node.Status.Get("nodeInfo").Text("kubeletVersion").Length > 0)
-        {
-            return node;
-        }
-
-        JsonObject metadata = new() { ["labels"] = new JsonObject { [ServerLabel] = "true" } };
-        return await client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["metadata"] = metadata }, stopping);
+        bool isNew = !node.Labels.ContainsKey(ServerLabel) && node.Status.Get("nodeInfo").Text("kubeletVersion").Length == 0;
+        return isNew ? await LabelAsServerAsync(client, node, stopping) : node;
     }
+
+    /// <summary>Gives a server's Node the role of its predecessor, if that was deleted and the kubelet has registered again.</summary>
+    public static async Task<KubeObject> PassOnServerRoleAsync(
+        KubeClient client, KubeObject former, KubeObject node, CancellationToken stopping) =>
+        node.Uid != former.Uid && former.Labels.ContainsKey(ServerLabel) ? await LabelAsServerAsync(client, node, stopping) : node;
 
     /// <summary>Creates the Node if it is missing, because a node may give itself taints only then.</summary>
     /// <exception cref="UpException">The client is a node that may not make this change.</exception>
@@ -71,6 +71,12 @@ internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IRead
                 $"an administrator makes this change with kubectl {(node is null ? "label node, once the node has joined without it"
                     : $"label node {ShellText.Quote(name)}, or kubectl taint")}");
         }
+    }
+
+    private static Task<KubeObject> LabelAsServerAsync(KubeClient client, KubeObject node, CancellationToken stopping)
+    {
+        JsonObject metadata = new() { ["labels"] = new JsonObject { [ServerLabel] = "true" } };
+        return client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["metadata"] = metadata }, stopping);
     }
 
     private static void Change(JsonObject node, string[] removed, string[] added)

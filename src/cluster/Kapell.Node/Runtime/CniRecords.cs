@@ -16,14 +16,15 @@ internal static class CniRecords
     public static string NetworkOf(ClusterLayout layout) => "kapell-" + layout.Id;
 
     /// <summary>
-    /// Deletes the records of this cluster that a power cut has left empty. An empty result fails every attempt to stop its sandbox, and an
-    /// empty reservation never frees its address. Call it only while the cluster's containerd is stopped.
+    /// Deletes the records of this cluster that a power cut has left empty or full of zeros. Such a result fails every attempt to stop its
+    /// sandbox, and such a reservation never frees its address. Call it only while the cluster's containerd is stopped.
     /// </summary>
-    public static void DeleteEmpty(ClusterLayout layout, string results = Results)
+    public static void DeleteDamaged(ClusterLayout layout, string results = Results)
     {
-        foreach (FileInfo empty in Files(results, NetworkOf(layout) + "-*").Concat(AddressFiles(layout)).Where(static f => f.Length == 0))
+        IEnumerable<FileInfo> reservations = AddressFiles(layout).Where(static file => FirstLine(file.FullName) is "" or ['\0', ..]);
+        foreach (FileInfo damaged in Files(results, NetworkOf(layout) + "-*").Where(static file => !IsJson(file)).Concat(reservations))
         {
-            empty.Delete();
+            damaged.Delete();
         }
     }
 
@@ -44,6 +45,18 @@ internal static class CniRecords
     /// <summary>The names of the host's ends of the pods' veth pairs.</summary>
     public static IEnumerable<string> HostDevices(ClusterLayout layout) => Addresses(layout).Select(static a => a.Sandbox).Distinct()
         .SelectMany(ResultsOf).SelectMany(InterfacesIn).Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
+
+    private static bool IsJson(FileInfo result)
+    {
+        try
+        {
+            return JsonElement.Parse(File.ReadAllBytes(result.FullName)).ValueKind == JsonValueKind.Object;
+        }
+        catch (Exception e) when (e is FileNotFoundException or JsonException)
+        {
+            return false;
+        }
+    }
 
     private static IEnumerable<string> InterfacesIn(FileInfo result)
     {

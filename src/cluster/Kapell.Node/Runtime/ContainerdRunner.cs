@@ -116,7 +116,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     private async Task LaunchAsync(string program, Dictionary<string, string> variables, CancellationToken stopping)
     {
         File.Delete(layout.ContainerdSocket);
-        CniRecords.DeleteEmpty(layout);
+        CniRecords.DeleteDamaged(layout);
         BeforeLaunch?.Invoke();
         Directory.CreateDirectory(layout.Logs);
         _daemon.TrimLog();

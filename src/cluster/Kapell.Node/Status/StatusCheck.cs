@@ -159,11 +159,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
         else if (ours)
         {
-            await CheckObjectsAsync(api, ready, runs: part => !isSimulated && !ready.Disabled.Contains(part));
+            JsonObject[] pods = await CheckObjectsAsync(api, ready, runs: part => !isSimulated && !ready.Disabled.Contains(part));
             await CheckWebhooksAsync(ready);
             await CheckSecretsAsync(ready);
             await CheckCopiesAsync(ready);
-            await CheckLeadersAsync(ready);
+            await CheckProgressAsync(ready, pods);
         }
         else
         {
@@ -218,7 +218,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private async Task CheckObjectsAsync(ClusterClient api, ReadyState ready, Func<string, bool> runs)
+    /// <returns>All pods.</returns>
+    private async Task<JsonObject[]> CheckObjectsAsync(ClusterClient api, ReadyState ready, Func<string, bool> runs)
     {
         JsonObject[]? nodes = await ListAsync(api, "/api/v1/nodes");
         if (nodes is not null)
@@ -250,6 +251,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Report.HostedClusters = CountPhases("hosted", await ListAsync(api, "/apis/kapell.io/v1alpha1/clusters"));
         }
+
+        return pods ?? [];
     }
 
     private async Task CheckWorkloadsAsync(ClusterClient api, JsonObject[] nodes, JsonObject[] pods)
@@ -280,20 +283,30 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private string Restart() => $"kapell down --keep-containers {NamedCluster.FlagOf(layout)}; kapell up {NamedCluster.FlagOf(layout)}";
 
-    /// <summary>A full store or a dead webhook stops the leaders too, and needs another command than a restart.</summary>
-    private async Task CheckLeadersAsync(ReadyState ready)
+    /// <summary>Looks for symptoms only if no cause is known, because a full disk or a dead webhook needs its own command.</summary>
+    private async Task CheckProgressAsync(ReadyState ready, JsonObject[] pods)
     {
+        if (!Report.IsHealthy)
+        {
+            return;
+        }
+
         using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        using CancellationTokenSource deadline = new(TimeSpan.FromMinutes(2), time);
         try
         {
-            if (Report.IsHealthy && await new IdleLeaders(admin, time).FindAsync(Restart(), default) is { } idle)
+            if (await new IdleLeaders(admin, time).FindAsync(Restart(), deadline.Token) is { } idle)
             {
                 Add("leader", ProblemException.Show(idle), healthy: false);
             }
+
+            StuckPods stuck = new(admin, node => ResetAdvice(node, ready), ImageStore.Normalize);
+            List<ProblemException> found = await stuck.FindAsync(pods.Select(KubeObject.From), deadline.Token);
+            Add("stuck", found.Select(ProblemException.Show), healthy: false);
         }
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
-            Add("leader", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
+            Add("progress", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
         }
     }
 

@@ -23,8 +23,12 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, P
     private readonly PendingRequestTimer _question = new(time);
     private volatile IReadOnlyList<string>? _wrong; // the problems in the runtime's last status response
     private volatile VersionResponse? _version;
+    private HashSet<string>? _imageIds; // null before the first poll
 
     public IReadOnlyList<NodeImage> Images { get; private set; } = [];
+
+    /// <summary>Null on a node without a disk of its own.</summary>
+    public NodeDisk? Disk { get; init; }
 
     /// <summary>Completes when the first poll of the runtime has succeeded or failed.</summary>
     public Task Looked => _looked.Task;
@@ -91,6 +95,11 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, P
             }
         }
 
+        if (Platform.IsLinux && Disk?.FindFault() is { } fault)
+        {
+            wrong.Add(fault);
+        }
+
         _wrong = wrong;
         _question.Answered();
         ListImagesResponse images = await cri.Images.ListImagesAsync(new ListImagesRequest(), cancellationToken: cancellation);
@@ -98,6 +107,13 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, P
         features.ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
         features.ImageUse = StorageUse.Sum(stored.ImageFilesystems.Take(1)
             .Select(static f => new StorageUse((long)(f.UsedBytes?.Value ?? 0), (long)(f.InodesUsed?.Value ?? 0))));
+        HashSet<string> ids = [.. images.Images.Select(static image => image.Id)];
+        if (Platform.IsLinux && !ids.IsSubsetOf(_imageIds ?? ids))
+        {
+            Disk?.Flush(features.ImageFolder);
+        }
+
+        _imageIds = ids;
         Images = [.. images.Images.Select(i => new NodeImage([.. i.RepoDigests, .. i.RepoTags], (long)i.Size))];
     }
 }

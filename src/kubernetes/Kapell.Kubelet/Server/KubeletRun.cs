@@ -85,7 +85,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             Log.Setting(_log, fault);
         }
 
-        RuntimeMonitor monitor = new(cri, shared.RuntimeAbilities, agent.Relist, time, _log);
+        RuntimeMonitor monitor = new(cri, shared.RuntimeAbilities, agent.Relist, time, _log) { Disk = new NodeDisk(options.RootDir) };
         List<Func<CancellationToken, Task>> parts = [agent.RunAsync, monitor.RunAsync, .. NodeParts(shared, cri, agent)];
         if (client is not null)
         {

@@ -78,9 +78,6 @@ internal sealed class IngressController : IReconciler<string>
         try
         {
             await RebuildAsync(cancellation);
-
-            // The usual ports may be another program's on purpose, but not those of addresses that the administrator has chosen.
-            Outlet.Fault = OnlyAddresses.Count > 0 ? _taken.Values.FirstOrDefault() : null;
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {
@@ -132,6 +129,13 @@ internal sealed class IngressController : IReconciler<string>
         _ingressStatuses.Publish(ours, addresses, isServed: plan.SharedPorts.Any(port => !taken.ContainsKey(port.Number)));
         _service.Publish(isServing: plan.Ports.Any(port => !taken.ContainsKey(port.Number)));
         _warnings.Tell(FaultsOf(plan, ours));
+
+        // Port 443 may be another program's on purpose, unless a site has TLS or the administrator has chosen the addresses.
+        bool needsTls = OnlyAddresses.Count > 0 || ours.Any(static ingress => ingress.Spec.Items("tls").Any())
+            || plan.Gateways.Listeners.Any(listener => listener.Port == settings.HttpsPort);
+        Outlet.Fault = taken.Where(port => needsTls || port.Key != settings.HttpsPort)
+            .Select(static port => $"{port.Value}. Stop the program that has the port; or leave it there, with kapell up --disable ingress")
+            .FirstOrDefault();
     }
 
     private IEnumerable<(KubeObject, string, string)> FaultsOf(RoutingPlan plan, KubeObject[] ours)

@@ -14,7 +14,8 @@ internal sealed class NodeServices(string dns, IPEndPoint? apiServer)
 {
     private const string ManagedBy = "endpointslice.kubernetes.io/managed-by";
     private static readonly ObjectKey Dns = new("kube-system", "kube-dns");
-    private static readonly ObjectKey ApiServer = new("default", "kubernetes");
+
+    public static ObjectKey ApiServer { get; } = new("default", "kubernetes");
 
     /// <returns>The service's EndpointSlices, with node-local endpoints substituted where they apply.</returns>
     public IReadOnlyList<KubeObject> Slices(ObjectKey service, IReadOnlyList<KubeObject> slices) =>

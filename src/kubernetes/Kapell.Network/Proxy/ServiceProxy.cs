@@ -137,7 +137,7 @@ internal sealed class ServiceProxy
     {
         RuleChanges changes = new();
         IEnumerable<ObjectKey> services = keys.Where(k => k != NodeChanged);
-        if (keys.Contains(NodeChanged) && ReadNode())
+        if ((keys.Contains(NodeChanged) || keys.Contains(NodeServices.ApiServer)) && ReadNode())
         {
             // A change of the node's zone affects the topology hints of every service.
             services = services.Union(_services.List().Select(s => s.Key));
@@ -170,7 +170,13 @@ internal sealed class ServiceProxy
         try
         {
             IReadOnlyList<KubeObject> slices = _own.Slices(service.Key, _slices.Store.ByIndex(ServiceIndex, service.Key.ToString()));
-            return ServiceRules.Of(service, slices, _node, _options.MasqueradeAll);
+            ServicePart part = ServiceRules.Of(service, slices, _node, _options.MasqueradeAll);
+            if (part.LeftOut is [var address, ..] && service.Key != NodeServices.ApiServer)
+            {
+                _events.Warning(service, "RulesRefused", $"The Service gets no traffic at {address}, because an API server listens there");
+            }
+
+            return part;
         }
         catch (RulesRefusedException e)
         {
@@ -281,7 +287,15 @@ internal sealed class ServiceProxy
     private bool ReadNode()
     {
         string zone = _nodes.Get(new ObjectKey("", _options.NodeName))?.Labels.GetValueOrDefault("topology.kubernetes.io/zone") ?? "";
-        NodeFacts now = new(_options.NodeName, zone);
+        IEnumerable<string> servers =
+            from slice in _slices.Store.ByIndex(ServiceIndex, NodeServices.ApiServer.ToString())
+            from port in slice.Root.Items("ports")
+            from endpoint in slice.Root.Items("endpoints")
+            from address in endpoint.Items("addresses")
+            select $"{address}:{port.Long("port")}";
+
+        // A server that has left the list may only be restarting. Without a new one, the union is the same object.
+        NodeFacts now = new(_options.NodeName, zone) { ApiServers = _node.ApiServers.Union(servers) };
         bool changed = now != _node;
         _node = now;
         return changed;

@@ -50,6 +50,7 @@ internal sealed class ServiceRules
     {
         string[] clusterIps = NftAddress.All(Texts("clusterIPs") is { Length: > 0 } all ? all : [_service.Spec.Text("clusterIP")]);
         int local = 0;
+        List<string> leftOut = [];
         foreach (IGrouping<IpFamily, string> family in clusterIps.GroupBy(IpFamily.Of))
         {
             string[] Ours(IEnumerable<string> ips) => NftAddress.All(ips.Where(ip => IpFamily.Of(ip) == family.Key));
@@ -59,10 +60,13 @@ internal sealed class ServiceRules
             foreach (JsonElement port in _service.Spec.Items("ports"))
             {
                 PortRules rules = new(this, port, family.Key);
-                rules.Add(family, external);
+                string[] ofApi = port.Text("protocol") is "UDP" or "SCTP" ? []
+                    : [.. external.Where(ip => _node.ApiServers.Contains($"{ip}:{port.Long("port")}"))];
+                leftOut.AddRange(ofApi.Select(ip => $"{ip}:{port.Long("port")}"));
+                rules.Add(family, [.. external.Except(ofApi)]);
                 if (guard is not null)
                 {
-                    rules.Guard(balancers, guard);
+                    rules.Guard([.. balancers.Except(ofApi)], guard);
                 }
 
                 local = Math.Max(local, rules.LocalEndpoints);
@@ -73,6 +77,7 @@ internal sealed class ServiceRules
         {
             HealthCheckPort = IsExternalLocal ? (int)_service.Spec.Long("healthCheckNodePort") : 0,
             LocalEndpoints = local,
+            LeftOut = leftOut,
         };
     }
 

@@ -11,7 +11,7 @@ public sealed class CniRecordsTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
-    public void Only_the_empty_records_of_this_cluster_are_deleted()
+    public void Only_the_damaged_records_of_this_cluster_are_deleted()
     {
         ClusterLayout layout = new(Path.Combine(_folder, "data"));
         string network = CniRecords.NetworkOf(layout);
@@ -21,9 +21,11 @@ public sealed class CniRecordsTests : IDisposable
         [
             ($"{results}/{network}-a-eth0", "", false), ($"{results}/{network}-b-eth0", "{}", true), ($"{results}/other-c-eth0", "", true),
             ($"{ipam}/10.244.0.2", "", false), ($"{ipam}/10.244.0.3", "b", true), ($"{ipam}/lock", "", true),
+            ($"{results}/{network}-d-eth0", "\0\0\0", false), ($"{results}/{network}-e-eth0", """{"kind";1}""", false),
+            ($"{ipam}/10.244.0.4", "\0\0\0", false),
         ];
         Array.ForEach(files, static f => File.WriteAllText(f.File, f.Content));
-        CniRecords.DeleteEmpty(layout, results);
+        CniRecords.DeleteDamaged(layout, results);
         Assert.All(files, static f => Assert.Equal(f.Stays, File.Exists(f.File)));
     }
 }

@@ -124,6 +124,28 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
         Assert.True(new JoinedFile(layout).HasUsed(first));
     }
 
+    [Theory]
+    [InlineData("key", "192.0.2.91")]
+    [InlineData("crt", "192.0.2.92")]
+    public async Task A_damaged_copy_of_the_client_certificate_is_repaired_without_an_invitation(string ending, string address)
+    {
+        await using (ClusterHost node = Node("flipped-" + ending, await InviteAsync(), address))
+        {
+            await node.StartAsync(None);
+        }
+
+        string file = new ClusterLayout(_folder.FullName).PkiFile($"{NodeCertificates.Client}.{ending}");
+        string intact = await File.ReadAllTextAsync(file, None);
+        int signature = intact.LastIndexOf("\n-----END", StringComparison.Ordinal) - 12;
+        signature -= intact[signature] == '\n' ? 1 : 0;
+        await File.WriteAllTextAsync(file, intact[..signature] + (intact[signature] == 'A' ? 'B' : 'A') + intact[(signature + 1)..], None);
+
+        await using ClusterHost again = Node("flipped-" + ending, null, address);
+        await again.StartAsync(None);
+
+        Assert.Equal(intact, await File.ReadAllTextAsync(file, None));
+    }
+
     [Fact]
     public async Task The_name_of_a_ready_node_is_refused_and_the_failed_join_leaves_no_state()
     {

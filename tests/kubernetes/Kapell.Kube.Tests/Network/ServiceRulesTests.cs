@@ -33,6 +33,17 @@ public sealed class ServiceRulesTests
     }
 
     [Fact]
+    public void An_external_address_does_not_take_the_port_of_an_api_server()
+    {
+        ServicePart part = ServiceRules.Of(Service("externalIPs: [192.0.2.1, 192.0.2.2]"), [Slice(Endpoint("10.244.0.2"))],
+            Node with { ApiServers = ["192.0.2.1:80", "192.0.2.2:6443"] });
+
+        Assert.Null(Value(part, "ips", "192.0.2.1 . tcp . 80"));
+        Assert.NotNull(Value(part, "ips", "192.0.2.2 . tcp . 80"));
+        Assert.Equal(["192.0.2.1:80"], part.LeftOut);
+    }
+
+    [Fact]
     public void A_service_without_endpoints_is_refused() =>
         Assert.Equal("goto refuse", Value(ServiceRules.Of(Service(), [], Node), "closed_ips", "10.96.0.10 . tcp . 80"));
 
