@@ -52,7 +52,7 @@ internal sealed class SandboxFaults(IEnumerable<KubeObject> pods)
         && !message.Contains("no space left", StringComparison.Ordinal);
 
     /// <summary>The runtime's reasons for not starting the pod's containers. What a container says about its own end is left out.</summary>
-    private static IEnumerable<string> StartErrors(KubeObject pod) =>
+    public static IEnumerable<string> StartErrors(KubeObject pod) =>
         from container in pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
         where container.Get("state").Has("waiting")
         from state in (JsonElement[])[container.Get("state", "waiting"), container.Get("lastState", "terminated")]

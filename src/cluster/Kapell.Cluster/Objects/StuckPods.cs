@@ -12,11 +12,16 @@ namespace Kapell.Cluster.Objects;
 internal sealed class StuckPods(KubeClient client, Func<string, string> reset, Func<string, string> fullName)
 {
     private const int FailuresMin = 3, ProblemsMax = 5, LogsMax = 10;
+    private const string Mend = "mend that on that machine, where /run must have room too";
 
     private static readonly string[] Reasons = ["FailedCreatePodSandBox", "FailedKillPod", "FailedCreatePodContainer"];
 
     /// <summary>The words of runc and of the dynamic linker for a program or library that is empty or damaged.</summary>
     private static readonly string[] DamageSigns = [": exec format error", ": file too short", ": invalid ELF header"];
+
+    /// <summary>The words of containerd for a container that fails to start because of the machine, and not of its command.</summary>
+    private static readonly string[] MachineSigns =
+        ["failed to start shim", "no space left", "too many open files", "input/output error", "\"runc\": executable file"];
 
     public async Task<List<ProblemException>> FindAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
@@ -27,7 +32,7 @@ internal sealed class StuckPods(KubeClient client, Func<string, string> reset, F
             return [];
         }
 
-        List<ProblemException> found = [.. await FindSandboxFaultsAsync(unready, stopping),
+        List<ProblemException> found = [.. await FindSandboxFaultsAsync(unready, stopping), .. FindStartFaults(unready),
             .. FindMissingImages(unready, (await client.ListAsync(Resources.Nodes, "", stopping)).Items)];
         foreach ((KubeObject pod, JsonElement container) in Waiting(unready, "CrashLoopBackOff").Take(LogsMax))
         {
@@ -43,6 +48,13 @@ internal sealed class StuckPods(KubeClient client, Func<string, string> reset, F
 
     private static bool IsDamageSign(string line) => Array.Exists(DamageSigns, sign => line.EndsWith(sign, StringComparison.Ordinal))
         && (line.StartsWith("exec ", StringComparison.Ordinal) || line.Contains("loading shared libraries", StringComparison.Ordinal));
+
+    private static bool IsMachineSign(string error) => Array.Exists(MachineSigns, sign => error.Contains(sign, StringComparison.Ordinal));
+
+    private static IEnumerable<ProblemException> FindStartFaults(IEnumerable<KubeObject> pods) =>
+        from pod in pods
+        from error in SandboxFaults.StartErrors(pod).Where(IsMachineSign).Take(1)
+        select Problem(pod, error, Mend);
 
     /// <summary>An image that some node has is no typing error. It was imported only there, or its registry is away.</summary>
     private IEnumerable<ProblemException> FindMissingImages(IEnumerable<KubeObject> pods, IEnumerable<KubeObject> nodes)
@@ -84,9 +96,8 @@ internal sealed class StuckPods(KubeClient client, Func<string, string> reset, F
             where pod.Condition("PodReadyToStartContainers").Text("status") != "True"
                 && failures[pod.Uid].Sum(static failure => Math.Max(1, failure.Root.Long("count"))) >= FailuresMin
             let last = failures[pod.Uid].MaxBy(static failure => failure.Root.Text("lastTimestamp"), StringComparer.Ordinal)!
-            let mend = "mend that, and make sure that /run has room on that machine"
-            select Problem(pod, last.Root.Text("message"), !pod.Metadata.Items("ownerReferences").Any() ? mend
-                : $"kubectl delete pod {ShellText.Quote(pod.Name)} --namespace {pod.Namespace}; if its successor fails too, {mend}");
+            select Problem(pod, last.Root.Text("message"), !pod.Metadata.Items("ownerReferences").Any() ? Mend
+                : $"kubectl delete pod {ShellText.Quote(pod.Name)} --namespace {pod.Namespace}; if its successor fails too, {Mend}");
     }
 
     /// <returns>Empty if the log is gone, as when the container has just started again.</returns>
