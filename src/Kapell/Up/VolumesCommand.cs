@@ -229,7 +229,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             throw new UpException($"nothing has moved, because {doubt}", "start that node; or confirm the older files, without --yes");
         }
 
-        if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0)))
+        if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0 || move.Erasure is not null)))
         {
             return;
         }
@@ -264,7 +264,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             Progress = Console.Error.WriteLine,
             IsResumed = claims.Any(claim => VolumeHold.Of(volumes[claim]) is not null),
         };
-        (ClaimGroup group, bool keepsFiles) = await rewind.CheckAsync(copies, stopsPods: replaces, stopping);
+        (ClaimGroup group, bool keepsFiles, string? erasure) = await rewind.CheckAsync(copies, stopsPods: replaces, stopping);
         string fate = keepsFiles ? $"{first.Node} keeps its present files in volumes/.deleted for a week, while there is room"
             : $"its present files may be ERASED at once, because {first.Node} is short of room; "
                 + "kapell backup save --backup-volumes first keeps them";
@@ -275,7 +275,12 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
                 + (replaces ? $". Its pods restart, and {fate}" : "") + copy.OfferOther(claim.Name, time.GetUtcNow())));
         }
 
-        if (GoesOn(asks: replaces))
+        if (erasure is not null)
+        {
+            output.WriteLine(VisibleText.Line($"warning: {erasure}"));
+        }
+
+        if (GoesOn(asks: replaces || erasure is not null))
         {
             await AllowReceivingAsync(stopping);
             using PosixSignalRegistration hangUp = OutliveTerminal();

@@ -175,6 +175,7 @@ public sealed class VolumeMoveTests
             set -- $(df -B1M --output=size,avail . | tail -1); fallocate -l $(($2 - $1 / 4 - 30))M ../filler
             """);
         await server.RefusesAsync("erase those that it has kept of the deleted claim orders/data", Undo + "photos");
+        await server.RefusesAsync("kept of the deleted claim orders/data", Undo + "photos --files=backup");
         await server.SaysAsync("as they were when it was deleted", Undo + "orders");
         foreach ((Shell full, string name) in ((Shell, string)[])[(node, "node1"), (server, "server")])
         {

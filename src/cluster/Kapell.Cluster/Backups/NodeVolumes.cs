@@ -4,6 +4,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Runtime.Versioning;
 using System.Text;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
@@ -230,6 +231,19 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         return (await answer.Content.ReadAsStringAsync(deadline.Token)).Split(' ') is [var used, var free, var all]
             && long.TryParse(used, out long bytes) && long.TryParse(free, out long left) && long.TryParse(all, out long capacity)
             ? new VolumeUsage(bytes, left, capacity) : throw new IOException($"node {claim.Node} gives no sizes");
+    }
+
+    /// <returns>A sentence if the node would erase the folder of a deleted claim for so many bytes; else null.</returns>
+    [SupportedOSPlatform("linux")]
+    public async Task<string?> FindErasureAsync(string node, long bytes, CancellationToken stopping)
+    {
+        VolumeUsage disk = await MeasureAsync(new LocalClaim("", "pvc-none", node, IsProvisioned: true), SilenceMax, stopping);
+        KeptFolder[] kept = bytes == 0 || disk.DiskFree - bytes >= DeletedVolumeSweeper.ReserveOf(disk.DiskBytes) ? []
+            : await ListKeptAsync(node, stopping);
+        string[] erased = [.. kept.Where(folder => folder.Room < bytes && folder.Deleted.Claim != DeletedVolumes.Replaced)
+            .Select(static folder => folder.Deleted.Volume)];
+        return erased.Length == 0 ? null : $"for lack of room, {node} will ERASE the kept files of "
+            + $"{CountedNoun.Of(erased.Length, "deleted claim")}, such as that with the volume {erased[0]}";
     }
 
     /// <returns>Null for a node of an earlier release, which does not tell its room.</returns>

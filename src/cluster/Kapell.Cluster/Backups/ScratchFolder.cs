@@ -36,12 +36,16 @@ internal sealed class ScratchFolder : IDisposable
         return folder;
     }
 
-    /// <summary>Deletes the folder unless a command uses it.</summary>
+    /// <summary>Deletes the folder unless a command uses it, and the volume that its killed command was unpacking.</summary>
     public static void Sweep(ClusterLayout layout)
     {
         try
         {
             using ScratchFolder? left = Directory.Exists(PathIn(layout)) ? Take(layout) : null;
+            if (left is not null)
+            {
+                FolderTree.Delete(System.IO.Path.Combine(layout.Volumes, VolumeRestore.Staging));
+            }
         }
         catch (UpException)
         {

@@ -30,7 +30,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>True warns of a later snapshot that is not taken, because there is no <see cref="At"/>.</summary>
     public bool NamesLater { get; init; }
 
-    public WriteLimit? Limit { get; init; }
+    public IReadOnlyList<WriteLimit> Limits { get; init; } = [];
 
     /// <summary>False unpacks only the volumes of the backup's server.</summary>
     public bool WithOtherNodes { get; init; } = true;
@@ -96,7 +96,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
             WithOtherNodes = WithOtherNodes || isOwn,
             At = At,
             NamesLater = NamesLater,
-            Limit = Limit,
+            Limits = Limits,
         };
         ClusterBackup.Extract(backup, phrase, null, one);
         Found.Add(volume);
@@ -258,7 +258,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
 
         using TreeBuilder builder = new(Path.Combine(folder, Staging));
-        builder.Build(Limit?.Guard(entries) ?? entries);
+        builder.Build(Limits.Aggregate(entries, static (guarded, limit) => limit.Guard(guarded)));
         if (builder.Shortfall.Summary is { } reason)
         {
             Warnings.Add(VisibleText.Line($"warning: the volume {volume} differs from its original: {reason}"));

@@ -55,6 +55,7 @@ internal sealed class BackupVolumes(
     /// <inheritdoc cref="WriteLimit.OfDisk"/>
     public WriteLimit LimitOn(string server, string role)
     {
+        Dispose(); // The last volume may have left files.
         DriveInfo disk = new(Directory.CreateDirectory(folder).FullName);
         return WriteLimit.OfDisk(server, disk.AvailableFreeSpace, disk.TotalSize, role);
     }
@@ -63,9 +64,9 @@ internal sealed class BackupVolumes(
     public bool TryTakeBack(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).TryTakeBack(volume, wanted);
 
     /// <summary>Restores a volume on another node.</summary>
-    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, WriteLimit? limit, CancellationToken stopping)
+    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, WriteLimit[] limits, CancellationToken stopping)
     {
-        Stage(claim.Volume, limit, stopping);
+        Stage(claim.Volume, limits, stopping);
         if (!Platform.IsLinux)
         {
             throw new PlatformNotSupportedException("local volumes need Linux");
@@ -77,9 +78,9 @@ internal sealed class BackupVolumes(
         }
     }
 
-    public async Task RestoreAsync(string volume, WriteLimit? limit, CancellationToken stopping)
+    public async Task RestoreAsync(string volume, WriteLimit[] limits, CancellationToken stopping)
     {
-        await Task.Run(() => Stage(volume, limit, stopping), stopping);
+        await Task.Run(() => Stage(volume, limits, stopping), stopping);
         VolumeFolder.Vacate(PathOf(volume));
         DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
     }
@@ -109,7 +110,7 @@ internal sealed class BackupVolumes(
     public void Dispose() => FolderTree.Delete(_staging);
 
     /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
-    private void Stage(string volume, WriteLimit? limit, CancellationToken stopping)
+    private void Stage(string volume, WriteLimit[] limits, CancellationToken stopping)
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
         VolumeRestore restore = new(_staging, progress, stopping)
@@ -117,7 +118,7 @@ internal sealed class BackupVolumes(
             IsWanted = name => name == volume,
             At = At,
             NamesLater = true,
-            Limit = limit,
+            Limits = limits,
         };
         if (Earlier?.Find(volume) is { } earlier)
         {

@@ -240,17 +240,17 @@ internal sealed class ClaimRestore(
             return;
         }
 
-        List<WriteLimit?> limits = [await Kept.FindLimitAsync(claim, stopping)];
+        WriteLimit? ofKept = await Kept.FindLimitAsync(claim, stopping);
         if (claim.Node == node)
         {
-            limits.Add(files.LimitOn(node, role: ""));
-            await files.RestoreAsync(claim.Volume, limits.MinBy(static limit => limit?.Room), stopping);
+            await files.RestoreAsync(claim.Volume, Known(ofKept, files.LimitOn(node, role: "")), stopping);
             return;
         }
 
-        limits.Add(await nodes.FindLimitAsync(claim.Node, stopping));
-        limits.Add(files.LimitOn(node, role: $", where they are unpacked for {claim.Node}"));
-        await files.SendAsync(claim, nodes, limits.MinBy(static limit => limit?.Room), stopping);
+        WriteLimit ofServer = files.LimitOn(node, role: $", where they are unpacked for {claim.Node}");
+        await files.SendAsync(claim, nodes, Known(ofKept, await nodes.FindLimitAsync(claim.Node, stopping), ofServer), stopping);
+
+        static WriteLimit[] Known(params WriteLimit?[] limits) => [.. limits.OfType<WriteLimit>()];
     }
 
     /// <summary>Gives a claim whose folder is missing an empty one.</summary>
@@ -407,6 +407,12 @@ internal sealed class ClaimRestore(
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
+            if ((await _groups.CompanionsAsync(claim, stopping)).Length > 0)
+            {
+                throw new UpException($"{claim.Node} gets its pod's other claims, but has not taken its files: {Polling.Reason(e)}",
+                    $"run the same command again; if {claim.Node} is lost, first kapell remove {claim.Node}");
+            }
+
             return null; // The report then names this server as the volume's place.
         }
     }

@@ -169,23 +169,20 @@ internal sealed class KeptFiles(
     }
 
     /// <summary>Finds the first kept folder that a volume's files would cost.</summary>
-    /// <remarks>The files are unpacked on this server, whichever node gets them.</remarks>
     public async Task<WriteLimit?> FindLimitAsync(LocalClaim claim, CancellationToken stopping)
     {
-        IEnumerable<KeptFolder> far = claim.Node == node ? [] : await nodes.ListKeptAsync(claim.Node, stopping);
-        IEnumerable<(string Node, KeptFolder Folder)> others =
-            files.ListKept().Select(kept => (Node: node, Folder: kept)).Concat(far.Select(kept => (Node: claim.Node, Folder: kept)))
-                .Where(place => place.Folder.Deleted is { Claim: not DeletedVolumes.Replaced } own && own.Volume != claim.Volume);
-        foreach ((string keeper, KeptFolder kept) in others.OrderBy(static place => place.Folder.Room))
+        IEnumerable<KeptFolder> all = claim.Node == node ? files.ListKept() : await nodes.ListKeptAsync(claim.Node, stopping);
+        foreach (KeptFolder kept in all.Where(kept => kept.Deleted.Claim != DeletedVolumes.Replaced && kept.Deleted.Volume != claim.Volume)
+            .OrderBy(static kept => kept.Room))
         {
             string volume = kept.Deleted.Volume;
             KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, new("", volume), stopping);
-            bool getsBackupsFiles = !isUndo && files.IsSaved(volume)
-                && saved?.Spec.Get("claimRef").Text("namespace") == backup.Namespace.Name;
+            bool getsBackupsFiles = !isUndo && files.IsSaved(volume) && backup.Selected
+                .Any(o => o.Resource.BuiltIn == "persistentvolumeclaims" && o.Value.Spec.Text("volumeName") == volume);
             if (!getsBackupsFiles)
             {
                 string? name = saved is null ? null : LocalClaims.Of(saved)?.Name;
-                return WriteLimit.OfKept(keeper, kept, name is null ? $"the deleted volume {volume}" : $"the deleted claim {name}");
+                return WriteLimit.OfKept(claim.Node, kept, name is null ? $"the deleted volume {volume}" : $"the deleted claim {name}");
             }
         }
 

@@ -31,12 +31,13 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
 
     /// <summary>Checks that the claims' node can take files, and that their pods would come back.</summary>
     /// <param name="copies">Claims of one node.</param>
-    /// <returns>The claims with their pods, and whether the node then has room to keep the present files.</returns>
-    public async Task<(ClaimGroup Group, bool KeepsFiles)> CheckAsync(
+    /// <returns>The claims with their pods, whether the node then has room to keep the present files, and what else it erases.</returns>
+    public async Task<(ClaimGroup Group, bool KeepsFiles, string? Erasure)> CheckAsync(
         IReadOnlyDictionary<LocalClaim, SavedCopy> copies, bool stopsPods, CancellationToken stopping)
     {
         LocalClaim claim = copies.Keys.First();
         bool keepsFiles;
+        string? erasure;
         try
         {
             VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
@@ -46,6 +47,8 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
             {
                 throw new UpException($"the disk of {claim.Node} has too little room for another {bytes >> 20} MiB", "make room there");
             }
+
+            erasure = await _nodes.FindErasureAsync(claim.Node, bytes, stopping);
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
@@ -67,7 +70,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
                 "mend that; or restore into a new claim with --to, which stops no pod");
         }
 
-        return (group, keepsFiles);
+        return (group, keepsFiles, erasure);
     }
 
     /// <summary>Replaces the claims' files. Their node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>

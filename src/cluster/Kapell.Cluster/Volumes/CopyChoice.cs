@@ -3,6 +3,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Kubelet.Files;
@@ -33,7 +34,8 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
     public List<string> Doubts { get; } = [];
 
     /// <param name="allowsEmpty">See <see cref="VolumeMover.AllowsEmpty"/>.</param>
-    public async Task<SavedCopy> FindAsync(LocalClaim claim, KubeObject volume, bool allowsEmpty, CancellationToken stopping)
+    public async Task<SavedCopy> FindAsync(
+        LocalClaim claim, KubeObject volume, ClaimGroup group, bool allowsEmpty, CancellationToken stopping)
     {
         DateTimeOffset until = await FindLastTrueCopyTimeAsync(claim.Node, stopping);
         SavedCopy? best = SavedCopy.Best(_copies.Of(claim.Volume), until);
@@ -42,7 +44,9 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
             return SavedCopy.Restored;
         }
 
-        if (await FindFilesAsync(claim, volume, best, until, stopping) is { } copy)
+        // A claim without copies must not get files that are older than those of its pod's other claims.
+        SavedCopy? rival = best ?? SavedCopy.Best(group.Claims.SelectMany(other => _copies.Of(other.Volume)), until);
+        if (await FindFilesAsync(claim, volume, rival, until, stopping) is { } copy)
         {
             return copy;
         }
@@ -58,9 +62,9 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
 
     /// <summary>Chooses between this server's copies and the folder that the volume's last move has left on its former node.</summary>
     private async Task<SavedCopy?> FindFilesAsync(
-        LocalClaim claim, KubeObject volume, SavedCopy? best, DateTimeOffset until, CancellationToken stopping)
+        LocalClaim claim, KubeObject volume, SavedCopy? rival, DateTimeOffset until, CancellationToken stopping)
     {
-        if (await FindLeftAsync(claim, volume, best, stopping) is { } newest)
+        if (await FindLeftAsync(claim, volume, rival, stopping) is { } newest)
         {
             return newest;
         }

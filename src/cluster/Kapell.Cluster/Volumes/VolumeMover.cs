@@ -28,6 +28,9 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
     /// <inheritdoc cref="CopyChoice.Doubts"/>
     public IReadOnlyList<string> Doubts { get; init; } = [];
 
+    /// <summary>See <see cref="NodeVolumes.FindErasureAsync"/>.</summary>
+    public string? Erasure { get; init; }
+
     /// <summary>The claims whose files the target has already.</summary>
     public HashSet<LocalClaim> InPlace => [.. Copies.Where(static copy => copy.Value == SavedCopy.Restored).Select(static c => c.Key)];
 
@@ -44,7 +47,8 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
                 + (copy.Damage is null ? copy.OfferOther(claim.Name, now) : $". Its newest copy is DAMAGED: {copy.Damage}"),
         })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
             $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
-        .Concat(Doubts.Distinct().Select(static doubt => VisibleText.Line($"warning: {doubt}"))).Concat(WarnOfMix());
+        .Concat(Doubts.Append(Erasure).OfType<string>().Distinct().Select(static line => VisibleText.Line($"warning: {line}")))
+        .Concat(WarnOfMix());
 
     private IEnumerable<string> WarnOfMix()
     {
@@ -111,7 +115,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
             if (await _lost.IsLostAsync(claim, Leaving, stopping))
             {
-                copies[claim] = await choice.FindAsync(claim, volumes[claim], AllowsEmpty, stopping);
+                copies[claim] = await choice.FindAsync(claim, volumes[claim], group, AllowsEmpty, stopping);
                 bytes += copies[claim].Measure(stopping);
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
@@ -137,6 +141,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
         Dictionary<LocalClaim, KubeObject> sent = group.Claims.Except(move.InPlace).ToDictionary(static c => c, c => volumes[c]);
         move = move with { Target = await ChooseAsync(move, sent, target, stopping) };
+        long all = _planned.Where(m => m.Target == move.Target).Append(move).Sum(static m => m.Bytes);
+        move = move with { Erasure = await _nodes.FindErasureAsync(move.Target, all, stopping) };
         _planned.Add(move);
         return move;
     }

@@ -29,6 +29,9 @@ internal sealed class DeletedVolumeSweeper(
     /// <summary>Is told of each volume that is erased before its time.</summary>
     public Action<string>? OnErasedEarly { get; init; }
 
+    /// <summary>Makes the disk count the room of deleted files as free, which btrfs otherwise does half a minute later.</summary>
+    public Action? Settle { get; init; }
+
     /// <summary>Frees other room, before the first round.</summary>
     public Action? AtStart { get; init; }
 
@@ -50,7 +53,8 @@ internal sealed class DeletedVolumeSweeper(
         List<KeptFolder> folders = [];
         foreach ((DeletedVolume volume, long bytes) in all)
         {
-            folders.Add(new KeptFolder(volume, bytes, Room: free - (left <= TinyOf(disk) ? ReserveMin : ReserveOf(disk.CapacityBytes))));
+            long reserve = left <= TinyOf(disk) ? ReserveMin : ReserveOf(disk.CapacityBytes);
+            folders.Add(new KeptFolder(volume, bytes, Room: free - reserve, SpareInodesOf(disk)));
             (free, left) = (free + bytes, left - bytes);
         }
 
@@ -108,6 +112,9 @@ internal sealed class DeletedVolumeSweeper(
 
     public void Dispose() => _queue.Dispose();
 
+    /// <summary>A file system without a fixed number of inodes, such as btrfs, reports none.</summary>
+    private static long SpareInodesOf(FileSystemUsage disk) => disk.Inodes == 0 ? long.MaxValue : disk.InodesFree - (disk.Inodes / 8);
+
     private static long TinyOf(FileSystemUsage? disk) => (disk?.CapacityBytes ?? 0) / 1000;
 
     private static long Measure(DeletedVolume volume)
@@ -128,6 +135,12 @@ internal sealed class DeletedVolumeSweeper(
             return "its time is over";
         }
 
+        if (SpareBytes() >= 0)
+        {
+            return null;
+        }
+
+        Settle?.Invoke();
         return SpareBytes() < 0 ? "the disk is short of room" : null;
     }
 
@@ -167,7 +180,7 @@ internal sealed class DeletedVolumeSweeper(
             return disk.AvailableBytes - LastReserve;
         }
 
-        if (disk.InodesFree < disk.Inodes / 8)
+        if (SpareInodesOf(disk) < 0)
         {
             return -1;
         }

@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Kubelet.Trees;
 using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
@@ -46,6 +47,13 @@ public static class LocalPathCommand
             using DeletedVolumeSweeper sweeper = new(new DeletedVolumes(volumes), FileSystemUsage.Of, time, log)
             {
                 AtStart = () => ReceivingFolders.DeleteUnfinished(volumes),
+                Settle = () =>
+                {
+                    if (OperatingSystem.IsLinux())
+                    {
+                        _ = DiskFlush.Begin(volumes).Wait(TimeSpan.FromSeconds(5)); // A busy disk must not fill up meanwhile.
+                    }
+                },
                 OnErasedEarly = volume => events.Record(new ObjectReference("v1", "Node", "", name, name), "Warning", "DeletedVolumeErased",
                     $"the disk is short of room, so the files of the deleted volume {volume} are erased; only a backup brings them back"),
             };

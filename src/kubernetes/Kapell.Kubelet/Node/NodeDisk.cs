@@ -1,8 +1,6 @@
 using System.Runtime.Versioning;
-using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
-using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Node;
 
@@ -32,16 +30,11 @@ internal sealed class NodeDisk(string folder)
     }
 
     /// <summary>Begins to flush a folder's file system. Until the kernel does so, a power cut empties the files of a new image.</summary>
-    public void Flush(string images) =>
-        _flush = _flush.ContinueWith(_ => Sync(images), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
+    public void Flush(string images) => _flush = FlushAfterAsync(_flush, images);
 
-    /// <summary>A runtime in another mount namespace has no folder here. A failed disk is for <see cref="FindFault"/> to report.</summary>
-    private static void Sync(string images)
+    private static async Task FlushAfterAsync(Task former, string images)
     {
-        using SafeFileHandle open = FileCalls.OpenFolder(images);
-        if (!open.IsInvalid)
-        {
-            _ = TreeCalls.SyncFileSystem(open);
-        }
+        await former;
+        await DiskFlush.Begin(images);
     }
 }

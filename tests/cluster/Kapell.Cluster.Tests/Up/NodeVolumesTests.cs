@@ -56,11 +56,11 @@ public sealed class NodeVolumesTests
         Assert.Equal(VolumeContent.Files, await nodes.LookAsync(claim, None));
         FolderTree.Delete(layout.Volumes);
         Assert.Equal(VolumeContent.Missing, await nodes.LookAsync(claim, None));
-        await files.SendAsync(claim, nodes, limit: null, None);
+        await files.SendAsync(claim, nodes, limits: [], None);
         Assert.True(rows.SequenceEqual(File.ReadAllBytes(file)));
 
         await File.WriteAllTextAsync(file, "newer", None);
-        await Assert.ThrowsAnyAsync<Exception>(() => files.SendAsync(claim, nodes, limit: null, None));
+        await Assert.ThrowsAnyAsync<Exception>(() => files.SendAsync(claim, nodes, limits: [], None));
         Assert.Equal("newer", await File.ReadAllTextAsync(file + "\nagain", None));
         Assert.Empty(warnings.ToString());
 

@@ -122,6 +122,29 @@ public sealed class DeletedVolumeTests : IDisposable
     }
 
     [Fact]
+    public void Room_that_the_disk_counts_late_costs_no_folder()
+    {
+        long free = GiB / 2;
+        using DeletedVolumeSweeper sweeper = new(_deleted, _ => new(free, 100 * GiB, 0, 0, 0), _time, new TestLog())
+        {
+            Settle = () => free = 50 * GiB,
+        };
+        Delete("pvc-a", "rows");
+
+        sweeper.Sweep(TestContext.Current.CancellationToken);
+
+        Assert.Equal(["pvc-a"], Kept);
+    }
+
+    [Fact]
+    public void A_survey_tells_the_inodes_that_are_left_before_an_erasure()
+    {
+        Delete("pvc-a", "rows");
+        List<KeptFolder> survey = DeletedVolumeSweeper.Survey(_deleted, static _ => new(GiB, GiB, 0, InodesFree: 130, Inodes: 800));
+        Assert.Equal(30, KeptFolder.Parse(Assert.Single(survey).ToLine()).SpareInodes);
+    }
+
+    [Fact]
     public void The_temporary_files_of_a_restore_cost_no_folder_until_the_disk_is_full()
     {
         DeletedVolumes deleted = new(_folder["volumes"]);
