@@ -318,7 +318,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     /// <summary>Always reconnects the pods, because the CNI plugin may have created the bridge again for a new pod.</summary>
     private async Task MendBridgeAsync(CancellationToken stopping)
     {
-        if (PodBridge.FindDamage(_layout.Bridge, _podRange) is { } damage)
+        if ((PodBridge.FindDamage(_layout.Bridge, _podRange) ?? PodBridge.FindLoosePod(_layout)) is { } damage)
         {
             await PodBridge.EnsureAsync(_layout.Bridge, _podRange, options, stopping);
             await PodBridge.ReconnectAsync(_layout, stopping);

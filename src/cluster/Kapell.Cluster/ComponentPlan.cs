@@ -177,6 +177,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--tls-private-key-file={Pki("kubelet.key")}",
         $"--client-ca-file={Pki("ca.crt")}", $"--pod-max-pids={PodPidsMax}",
         .. options.SeccompDefault ? (string[])["--seccomp-default"] : [], $"--local-path-dir={layout.Volumes}",
+        $"--reserved-host-ports={string.Join(',', ControlPorts(node))}",
         .. options.NodeTaints.Count > 0 ? (string[])[$"--register-with-taints={string.Join(',', options.NodeTaints)}"] : [],
         "--cgroup-driver=cgroupfs", $"--cluster-dns={ClusterDns.Address(options.ServiceCidr)}", "--cluster-domain=cluster.local",
 
@@ -184,6 +185,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--evict-for=memory.available,pid.available", "--healthz-port=0",
         .. node.Flags,
     ]);
+
+    /// <summary>The ports without which nobody could delete a pod that has taken them.</summary>
+    private int[] ControlPorts(LocalNode node) => File.Exists(layout.JoinedFile)
+        ? [node.Port, BalancerPort] : [node.Port, options.SecurePort, options.EtcdPort, options.EtcdPeerPort];
 
     /// <summary>The port of this node's balancer of API servers; 0 without one.</summary>
     public int BalancerPort { get; init; }

@@ -85,6 +85,9 @@ internal sealed record KubeletOptions
     /// <summary>The folder of this node's local-path volumes; empty if the path in each volume counts.</summary>
     public string LocalPathDir { get; init; } = "";
 
+    /// <summary>The TCP ports of the node's own servers, whose traffic a pod's <c>hostPort</c> would take.</summary>
+    public IReadOnlyList<string> ReservedHostPorts { get; init; } = [];
+
     public IReadOnlyList<HostPathMapping> HostPathMap { get; init; } = [];
 
     public EvictionSettings Eviction { get; init; } = new();

@@ -45,18 +45,24 @@ public sealed class NodeFaultTests
             """);
         await lab.LabAsync("kill", "node1");
         await lab.LabAsync("start", "node1");
-        await server.UntilRefusesAsync("node1 cannot start the pod default/site.*exec format error", "kapell status");
+        await server.UntilRefusesAsync("default/site-\\w+ is down.*exec format error", "kapell status");
         await node.RunAsync("kapell down && cd /var/lib/kapell/containerd && mv root root.damaged && kapell join --detach");
         await server.UntilAsync("^served$", Visit);
 
-        await server.RunAsync("kubectl set image deployment/site a=nginx:none && kubectl rollout pause deployment/site");
-        await server.UntilAsync("ImagePullBackOff", "kubectl get pods");
-        await server.UntilAsync("kapell status"); // A typing error is no fault of the cluster.
+        await node.RunAsync("ip link set $(ls /sys/class/net | grep ^veth | head -1) nomaster");
+        await node.UntilAsync("grep \"had left the pods' bridge\" /var/lib/kapell/log/*.log");
+        await server.UntilAsync("^served$", Visit);
 
-        await node.RunAsync("mount -o remount,size=2m /run; cat /dev/zero >/run/junk || true");
-        await server.RunAsync("kubectl rollout resume deployment/site && kubectl set image deployment/site a=busybox:latest");
-        await server.UntilRefusesAsync("node1 cannot start the pod default/site.*no space left", "kapell status");
-        await node.RunAsync("rm /run/junk; mount -o remount,size=1g /run");
+        // A pod that asks for the API server's port waits. A workload that has never run is no fault of the cluster.
+        await server.ApplyAsync(Site.Replace("site", "greedy", StringComparison.Ordinal)
+            .Replace("node1", "server", StringComparison.Ordinal)
+            .Replace("image: busybox,", "image: busybox, ports: [{containerPort: 80, hostPort: 6443}],", StringComparison.Ordinal));
+        await server.UntilAsync("the node itself needs the hostPort 6443", "kubectl get events");
+
+        await server.RunAsync("kubectl cordon node1 && kubectl delete pod -l app=site");
+        await server.UntilRefusesAsync("default/site-\\w+ is down.*unschedulable", "kapell status");
+        await server.RunAsync("kubectl uncordon node1");
+        await server.UntilAsync("^served$", Visit);
         await server.UntilAsync("kapell status");
 
         await node.RunAsync("mount -o remount,abort /run/lab/disk");

@@ -1,103 +1,122 @@
 using System.Text.Json;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>Finds the pods that their node cannot start, whatever the cause. A program that fails by itself is not among them.</summary>
+/// <summary>
+/// Finds the workloads that have run, and are down because their pods cannot start, whatever the cause. A new workload that has never run,
+/// and a program that fails by itself, are no faults of the cluster.
+/// </summary>
 /// <param name="reset">Gives the command that empties a node's containerd.</param>
-/// <param name="fullName">Expands the short name of an image.</param>
-internal sealed class StuckPods(KubeClient client, Func<string, string> reset, Func<string, string> fullName)
+internal sealed class StuckPods(KubeClient client, Func<string, string> reset, TimeProvider time)
 {
-    private const int FailuresMin = 3, ProblemsMax = 5, LogsMax = 10;
-    private const string Mend = "mend that on that machine, where /run must have room too";
+    private const int WorkloadsMax = 20, ProblemsMax = 5;
 
-    private static readonly string[] Reasons = ["FailedCreatePodSandBox", "FailedKillPod", "FailedCreatePodContainer"];
+    /// <summary>Within this time, a pod that is down may be starting, and a workload's new pod may be its first.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
 
     /// <summary>The words of runc and of the dynamic linker for a program or library that is empty or damaged.</summary>
     private static readonly string[] DamageSigns = [": exec format error", ": file too short", ": invalid ELF header"];
 
-    /// <summary>The words of containerd for a container that fails to start because of the machine, and not of its command.</summary>
-    private static readonly string[] MachineSigns =
-        ["failed to start shim", "no space left", "too many open files", "input/output error", "\"runc\": executable file"];
-
     public async Task<List<ProblemException>> FindAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
-        KubeObject[] unready = [.. pods.Where(static pod =>
-            pod.Status.Text("phase") is "Pending" or "Running" && pod.Spec.Has("nodeName") && !pod.IsReady() && !pod.IsDeleting)];
-        if (unready.Length == 0)
+        IEnumerable<KubeObject> down = pods.Where(static pod => !pod.IsDeleting && pod.Status.Text("phase") is "Pending" or "Running")
+            .Where(static pod => KindOf(OwnerOf(pod)) is not null).GroupBy(static pod => OwnerOf(pod).Text("uid"))
+            .Where(static workload => !workload.Any(static pod => pod.IsReady())).Select(static workload => workload.First());
+        List<ProblemException> found = [];
+        foreach (KubeObject pod in down.Where(pod => time.GetUtcNow() - DownSince(pod) >= Grace).Take(WorkloadsMax))
         {
-            return [];
-        }
-
-        List<ProblemException> found = [.. await FindSandboxFaultsAsync(unready, stopping), .. FindStartFaults(unready),
-            .. FindMissingImages(unready, (await client.ListAsync(Resources.Nodes, "", stopping)).Items)];
-        foreach ((KubeObject pod, JsonElement container) in Waiting(unready, "CrashLoopBackOff").Take(LogsMax))
-        {
-            if (await ReadLastLineAsync(pod, container.Text("name"), stopping) is var line && IsDamageSign(line))
+            if (found.Count < ProblemsMax && await HasRunAsync(pod, stopping) && await ExplainAsync(pod, stopping) is { } problem)
             {
-                string command = reset(pod.Spec.Text("nodeName"));
-                found.Add(Problem(pod, line, $"if the image suits that machine and has run before, its files are damaged: {command}"));
+                found.Add(problem);
             }
         }
 
-        return [.. found.Take(ProblemsMax)];
+        return found;
     }
 
-    private static bool IsDamageSign(string line) => Array.Exists(DamageSigns, sign => line.EndsWith(sign, StringComparison.Ordinal))
-        && (line.StartsWith("exec ", StringComparison.Ordinal) || line.Contains("loading shared libraries", StringComparison.Ordinal));
+    private static JsonElement OwnerOf(KubeObject pod) =>
+        pod.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller"));
 
-    private static bool IsMachineSign(string error) => Array.Exists(MachineSigns, sign => error.Contains(sign, StringComparison.Ordinal));
-
-    private static IEnumerable<ProblemException> FindStartFaults(IEnumerable<KubeObject> pods) =>
-        from pod in pods
-        from error in SandboxFaults.StartErrors(pod).Where(IsMachineSign).Take(1)
-        select Problem(pod, error, Mend);
-
-    /// <summary>An image that some node has is no typing error. It was imported only there, or its registry is away.</summary>
-    private IEnumerable<ProblemException> FindMissingImages(IEnumerable<KubeObject> pods, IEnumerable<KubeObject> nodes)
+    private static GroupVersionResource? KindOf(JsonElement owner) => owner.Text("kind") switch
     {
-        ILookup<string, string> holders = (
-            from node in nodes
-            from image in node.Status.Items("images")
-            from name in image.Items("names")
-            select (Image: $"{name}", Node: node.Name)).ToLookup(static pair => pair.Image, static pair => pair.Node);
-        return
-            from waiting in Waiting(pods, "ImagePullBackOff").Concat(Waiting(pods, "ErrImageNeverPull"))
-            let image = fullName(waiting.Container.Text("image"))
-            where holders.Contains(image)
-            select Problem(waiting.Pod, $"it cannot pull {image}, which has run on {holders[image].First()}",
-                $"bring its registry back; or, on that pod's node, kapell images import FILE --as {ShellText.Quote(image)}");
+        "ReplicaSet" => Resources.ReplicaSets,
+        "StatefulSet" => Resources.StatefulSets,
+        "DaemonSet" => Resources.DaemonSets,
+        _ => null,
+    };
+
+    private static DateTimeOffset? TimeOf(JsonElement parent, string field) =>
+        KubeTime.TryParse(parent.Text(field), out DateTimeOffset at) ? at : null;
+
+    private static DateTimeOffset? DownSince(KubeObject pod) =>
+        TimeOf(pod.Condition("Ready"), "lastTransitionTime") ?? TimeOf(pod.Metadata, "creationTimestamp");
+
+    /// <summary>True if a container's program runs, or has ended by itself.</summary>
+    private static bool IsUpToProgram(JsonElement container)
+    {
+        JsonElement state = container.Get("state");
+        JsonElement end = state.Get("waiting").Text("reason") == "CrashLoopBackOff" ? container.Get("lastState") : state;
+        return state.Has("running") || end.Get("terminated").Text("reason") is "Error" or "OOMKilled" or "Completed";
     }
 
-    private static IEnumerable<(KubeObject Pod, JsonElement Container)> Waiting(IEnumerable<KubeObject> pods, string reason) =>
-        from pod in pods
-        from container in pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
-        where container.Get("state", "waiting").Text("reason") == reason
-        select (pod, container);
+    private static ProblemException Problem(KubeObject pod, string why, string next) => new(
+        VisibleText.Line($"{OwnerOf(pod).Text("kind")} {pod.Namespace}/{OwnerOf(pod).Text("name")} is down, because its pod {pod.Name} "
+            + $"cannot start: {why}"), VisibleText.Line(next));
 
-    private static ProblemException Problem(KubeObject pod, string why, string next) =>
-        new(VisibleText.Line($"{pod.Spec.Text("nodeName")} cannot start the pod {pod.Key}: {why}"), VisibleText.Line(next));
-
-    private async Task<IEnumerable<ProblemException>> FindSandboxFaultsAsync(KubeObject[] pods, CancellationToken stopping)
+    /// <summary>True if the pod has once been ready, or replaces another.</summary>
+    private async Task<bool> HasRunAsync(KubeObject pod, CancellationToken stopping)
     {
-        List<KubeObject> events = [];
-        foreach (string reason in Reasons)
+        if (DownSince(pod) - TimeOf(pod.Status, "startTime") > TimeSpan.FromSeconds(5))
         {
-            ListOptions ofReason = ListOptions.None with { FieldSelector = "reason=" + reason };
-            events.AddRange((await client.ListAsync(Resources.Events, "", ofReason, stopping)).Items);
+            return true;
         }
 
-        ILookup<string, KubeObject> failures = events.ToLookup(static failure => failure.Root.Get("involvedObject").Text("uid"));
-        return
-            from pod in pods
-            where pod.Condition("PodReadyToStartContainers").Text("status") != "True"
-                && failures[pod.Uid].Sum(static failure => Math.Max(1, failure.Root.Long("count"))) >= FailuresMin
-            let last = failures[pod.Uid].MaxBy(static failure => failure.Root.Text("lastTimestamp"), StringComparer.Ordinal)!
-            select Problem(pod, last.Root.Text("message"), !pod.Metadata.Items("ownerReferences").Any() ? Mend
-                : $"kubectl delete pod {ShellText.Quote(pod.Name)} --namespace {pod.Namespace}; if its successor fails too, {Mend}");
+        JsonElement owner = OwnerOf(pod);
+        return KindOf(owner) is { } kind && await client.FindAsync(kind, new(pod.Namespace, owner.Text("name")), stopping) is { } workload
+            && TimeOf(pod.Metadata, "creationTimestamp") - TimeOf(workload.Metadata, "creationTimestamp") >= Grace;
+    }
+
+    /// <returns>Null if the fault is the program's, or nothing has failed, as during a long pull.</returns>
+    private async Task<ProblemException?> ExplainAsync(KubeObject pod, CancellationToken stopping)
+    {
+        string why = $"kapell why pod/{pod.Name} --namespace {pod.Namespace}", node = pod.Spec.Text("nodeName");
+        string damaged = $"if its image's files on {node} are damaged: {reset(node)}";
+        if (node.Length == 0)
+        {
+            JsonElement scheduled = pod.Condition("PodScheduled");
+            return scheduled.Text("reason") == "Unschedulable" ? Problem(pod, scheduled.Text("message"), why) : null;
+        }
+
+        foreach (JsonElement container in pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses")))
+        {
+            if (!container.Bool("ready") && IsUpToProgram(container))
+            {
+                string line = container.Get("state").Has("running") ? "" : await ReadLastLineAsync(pod, container.Text("name"), stopping);
+                return Array.Exists(DamageSigns, sign => line.EndsWith(sign, StringComparison.Ordinal))
+                    ? Problem(pod, line, $"{why}; {damaged}") : null;
+            }
+        }
+
+        ListOptions ofPod = ListOptions.None with { FieldSelector = $"involvedObject.uid={pod.Uid},type=Warning" };
+        if ((await client.ListAsync(Resources.Events, pod.Namespace, ofPod, stopping)).Items
+            .Where(static warning => warning.Root.Text("reason") is not ("BackOff" or "FailedScheduling" or "NodeNotReady" or "Unhealthy"))
+            .MaxBy(static warning => (warning.Root.Text("lastTimestamp"), warning.Root.Text("message").Length)) is not { } last)
+        {
+            return null;
+        }
+
+        string next = last.Root.Text("reason") switch
+        {
+            "FailedKillPod" => $"kubectl delete pod {pod.Name} --namespace {pod.Namespace}",
+            _ when SandboxFaults.StartErrors(pod).Any() => $"{why}; make sure that /run on {node} has room; {damaged}",
+            _ => why,
+        };
+        return Problem(pod, last.Root.Text("message"), next);
     }
 
     /// <returns>Empty if the log is gone, as when the container has just started again.</returns>

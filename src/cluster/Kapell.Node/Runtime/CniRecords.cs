@@ -43,8 +43,8 @@ internal static class CniRecords
     public static FileInfo[] ResultsOf(string sandbox) => Files(Results, $"*-{sandbox}-*");
 
     /// <summary>The names of the host's ends of the pods' veth pairs.</summary>
-    public static IEnumerable<string> HostDevices(ClusterLayout layout) => Addresses(layout).Select(static a => a.Sandbox).Distinct()
-        .SelectMany(ResultsOf).SelectMany(InterfacesIn).Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
+    public static IEnumerable<string> HostDevices(ClusterLayout layout) => Files(Results, NetworkOf(layout) + "-*")
+        .SelectMany(InterfacesIn).Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
 
     private static bool IsJson(FileInfo result)
     {

@@ -96,6 +96,16 @@ internal static class PodBridge
         return Array.Find(switches, static file => File.ReadAllText(file).Trim() == "0") is { } off ? $"{off} was 0" : null;
     }
 
+    /// <returns>Null unless a pod's device has left the bridge.</returns>
+    public static string? FindLoosePod(ClusterLayout layout)
+    {
+        const string Devices = "/sys/class/net";
+        string[] loose = !Directory.Exists(Devices) ? [] : [.. new DirectoryInfo(Devices).GetDirectories("veth*")
+            .Where(static device => !Directory.Exists(Path.Combine(device.FullName, "brport"))).Select(static device => device.Name)];
+        string? own = loose.Length == 0 ? null : CniRecords.HostDevices(layout).FirstOrDefault(loose.Contains);
+        return own is null ? null : $"{own} had left the pods' bridge";
+    }
+
     /// <summary>Plugs the running pods into a bridge that was created again.</summary>
     public static async Task ReconnectAsync(ClusterLayout layout, CancellationToken stopping)
     {

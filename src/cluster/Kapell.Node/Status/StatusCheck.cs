@@ -300,7 +300,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
                 Add("leader", ProblemException.Show(idle), healthy: false);
             }
 
-            StuckPods stuck = new(admin, node => ResetAdvice(node, ready), ImageStore.Normalize);
+            StuckPods stuck = new(admin, node => ResetAdvice(node, ready), time);
             List<ProblemException> found = await stuck.FindAsync(pods.Select(KubeObject.From), deadline.Token);
             Add("stuck", found.Select(ProblemException.Show), healthy: false);
         }
@@ -460,6 +460,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         else
         {
             Add("runtime", $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB");
+        }
+
+        if (Environment.IsPrivilegedProcess && (HostProcess.Find("runc") ?? HostProcess.Find("crun")) is null)
+        {
+            Add("runtime", "runc is missing, so no container can start or end\n  next: install the package runc again", healthy: false);
         }
 
         Add("images", $"http://127.0.0.1:{ready.MirrorPort} from {ready.Images}{(ready.Offline ? ", offline" : "")}");

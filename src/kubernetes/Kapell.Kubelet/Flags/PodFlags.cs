@@ -12,7 +12,7 @@ internal sealed class PodFlags
     private readonly FlagSet _flags;
     private readonly FlagValue<string> _manifests, _logs, _domain, _resolv, _logSize, _infra, _providers, _providerFolder, _auth,
         _localPath;
-    private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority, _pathMap;
+    private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority, _pathMap, _reservedPorts;
     private readonly FlagValue<int> _maxPods, _perCore, _logFiles, _parallel;
     private readonly FlagValue<string> _verification;
     private readonly FlagValue<long> _pids, _ids;
@@ -50,6 +50,8 @@ internal sealed class PodFlags
             "How often the sizes of logs are checked.");
         _localPath = table.String("local-path-dir", "", "",
             "The folder of kapell local-path. A volume is found in it by its name, also after the folder has moved.");
+        _reservedPorts = table.List("reserved-host-ports", "", [],
+            "TCP ports of the node's own servers. A pod with such a hostPort does not start.");
         _pathMap = table.List("host-path-map", "", [], "SOURCE:PATH[:ro]: hostPath and local volumes at or below PATH use SOURCE.");
 
         _flags.Group("Images");
@@ -99,6 +101,7 @@ internal sealed class PodFlags
             CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(), IdsPerPod = _ids.Value,
             VerifiesPulls = _verification.Value != "NeverVerify",
             RegistryAuthFiles = _auth.Value.Length > 0 ? [_auth.Value] : [], LocalPathDir = _localPath.Value,
+            ReservedHostPorts = _reservedPorts.Value,
             HostPathMap = [.. _pathMap.Value.Select(HostPathMapping.Parse)],
         };
     }
