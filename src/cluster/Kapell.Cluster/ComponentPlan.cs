@@ -186,7 +186,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. node.Flags,
     ]);
 
-    /// <summary>The ports without which nobody could delete a pod that has taken them.</summary>
+    /// <summary>The ports of the kubelet, API server and store. A pod with such a hostPort would block its own deletion.</summary>
     private int[] ControlPorts(LocalNode node) => File.Exists(layout.JoinedFile)
         ? [node.Port, BalancerPort] : [node.Port, options.SecurePort, options.EtcdPort, options.EtcdPeerPort];
 

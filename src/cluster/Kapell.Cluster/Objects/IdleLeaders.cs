@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>Finds a controller manager or scheduler that runs but does no work, as without its rights: nobody renews its Lease.</summary>
+/// <summary>Finds a controller manager or scheduler whose Lease is no longer renewed, as after the loss of its RBAC rights.</summary>
 internal sealed class IdleLeaders(KubeClient client, TimeProvider time)
 {
     /// <summary>Four times the duration of those Leases.</summary>

@@ -4,7 +4,7 @@ using Kapell.Storage;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>What containerd leaves undone about its disk: it neither notices that the disk has failed, nor flushes an image.</summary>
+/// <summary>Detects a failed disk, and flushes newly pulled images to it. containerd does neither.</summary>
 /// <param name="folder">The kubelet's folder.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeDisk(string folder)

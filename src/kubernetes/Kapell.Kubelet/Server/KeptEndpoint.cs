@@ -40,6 +40,16 @@ internal sealed class KeptEndpoint(DeletedVolumes deleted)
     }
 
     /// <summary>An erasure begins with a rename, so a folder that still has its name has lost no file during the walk.</summary>
-    private IEnumerable<TreeEntry> Read(DeletedVolume kept) => TreeWalker.Read(deleted.Folder, kept.Name).Select(entry =>
-        entry is FolderEnd && !Directory.Exists(kept.Path) ? throw new IOException($"{kept.Name} has just been erased") : entry);
+    private IEnumerable<TreeEntry> Read(DeletedVolume kept)
+    {
+        foreach (TreeEntry entry in TreeWalker.Read(deleted.Folder, kept.Name))
+        {
+            if (entry is FolderEnd && !Directory.Exists(kept.Path))
+            {
+                throw new IOException($"{kept.Name} has just been erased");
+            }
+
+            yield return entry;
+        }
+    }
 }
