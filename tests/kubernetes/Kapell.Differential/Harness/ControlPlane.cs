@@ -110,8 +110,24 @@ internal sealed class ControlPlane : IAsyncDisposable
         if (options.Scheduler is { } schedulerFlags)
         {
             // With the gates, the scheduler would wait for an alpha API that is not served.
-            Start("kube-scheduler", [.. common, .. schedulerFlags]);
+            Start("kube-scheduler", [.. Side == Side.Upstream ? RetryingAfterASecond() : common, .. schedulerFlags]);
         }
+    }
+
+    // Upstream's scheduler keeps claims in two caches. If it retries a pod at once when its claim appears, a busy machine has filled only
+    // one, and the pod keeps the reason SchedulerError. The back-off must not grow: it would change the order of pods in a later step.
+    private string[] RetryingAfterASecond()
+    {
+        JsonObject configuration = new()
+        {
+            ["apiVersion"] = "kubescheduler.config.k8s.io/v1",
+            ["kind"] = "KubeSchedulerConfiguration",
+            ["clientConnection"] = new JsonObject { ["kubeconfig"] = Kubeconfig, ["qps"] = 300, ["burst"] = 500 },
+            ["leaderElection"] = new JsonObject { ["leaderElect"] = false },
+            ["podMaxBackoffSeconds"] = 1,
+        };
+        string file = _folder.Write("scheduler.json", configuration.ToJsonString());
+        return [$"--config={file}", "--secure-port=0", "--feature-gates=SchedulerPopFromBackoffQ=false"];
     }
 
     private TestProcess Start(string program, string[] flags)
