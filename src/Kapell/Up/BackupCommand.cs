@@ -46,7 +46,7 @@ internal static class BackupCommand
         FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],
             "With --lock-days: in the mode compliance, not even the account's owner can delete a locked copy.");
         FlagValue<string> downloads = flags.String(DownloadFolder.Flag, "",
-            "With verify of a backup in a bucket: a folder with room for all its copies of volumes; empty: the data folder.");
+            "With verify of a backup in a bucket: a folder with room for it and all copies of volumes; empty: the data folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell backup save /mnt/usb/cluster.backup --backup-volumes");
         flags.Parse(args);

@@ -1,9 +1,7 @@
 using Kapell.Base;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Restic;
 using Kapell.S3;
-using Kapell.Storage;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cli.Up;
@@ -31,83 +29,6 @@ internal static class BackupSource
         {
             throw new UpException(e.Message,
                 "kapell backup --help lists the variables and the forms of the URL; sudo needs -E to pass them");
-        }
-    }
-
-    /// <summary>Downloads a copy with the credentials from the environment, so this machine needs no cluster state.</summary>
-    /// <param name="source">The URL of a copy. A path is returned as it is.</param>
-    /// <returns>The path of the backup.</returns>
-    /// <exception cref="UpException">The copy does not exist, or access is denied.</exception>
-    public static async Task<string> FetchAsync(string source, string folder, bool withLog, CancellationToken stopping)
-    {
-        if (UrlOf(source) is not { } copy)
-        {
-            return source;
-        }
-
-        if (!copy.AbsolutePath.EndsWith(ClusterBackup.Ending, StringComparison.Ordinal)
-            && await FindNewestAsync(new Uri(source.TrimEnd('/') + "/"), stopping) is { } newest)
-        {
-            throw new UpException($"{copy} is a folder of backups", VisibleText.Line($"name one of them; the newest is {newest}"));
-        }
-
-        string file = Path.Combine(folder, "copy" + ClusterBackup.Ending), name = Uri.UnescapeDataString(copy.Segments[^1]);
-        using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
-        Directory.CreateDirectory(folder);
-        foreach (string ending in withLog ? (string[])["", BackupLog.Ending] : [""])
-        {
-            try
-            {
-                await using FileStream target = UnsyncedFile.Create(file + ending, DurableFile.Private);
-                await bucket.GetAsync(name + ending, target, stopping);
-            }
-            catch (IOException e)
-            {
-                throw new UpException($"{copy}{ending} cannot be read: {e.Message}",
-                    ending.Length > 0 ? "without --at, the backup needs no log" : "check the name, and that the credentials may read it");
-            }
-        }
-
-        return file;
-    }
-
-    /// <summary>Downloads the repository to which a downloaded copy links, beside it.</summary>
-    /// <param name="file">The result of <see cref="FetchAsync"/>.</param>
-    /// <param name="elsewhere">The value of <c>--download-dir</c>; null downloads beside the file.</param>
-    /// <param name="sparesDisk">True if a running node shares the file's disk.</param>
-    /// <returns>Null if nothing was downloaded.</returns>
-    public static async Task<DownloadFolder?> FetchRepositoryAsync(
-        string source, string file, string phrase, string? elsewhere, bool sparesDisk, CancellationToken stopping)
-    {
-        if (UrlOf(source) is not { } copy || !NeedsRepository(file, phrase))
-        {
-            return null;
-        }
-
-        string name = Uri.UnescapeDataString(copy.Segments[^1]), server = name[..Math.Max(0, name.LastIndexOf('-'))];
-        string beside = Path.Combine(DurableFile.ParentOf(file), VolumeRepository.NameOf(phrase));
-        using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
-        DownloadFolder download = new(beside, elsewhere);
-        using Repository repository = new(beside, phrase);
-        try
-        {
-            IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
-            RepositoryMirror mirror = new(repository, bucket, BackupCopies.PrefixOf(server, beside), objects);
-            DriveInfo disk = new(DurableFile.ParentOf(file));
-            if (sparesDisk && elsewhere is null && mirror.Bytes > CopyRoom.ForRestore(disk.AvailableFreeSpace, disk.TotalSize))
-            {
-                throw new IOException($"this disk cannot spare {mirror.Bytes >> 20} MiB");
-            }
-
-            await mirror.DownloadAsync(stopping);
-            return download;
-        }
-        catch (IOException e)
-        {
-            download.Dispose();
-            throw new UpException($"the volumes of {copy} cannot be downloaded: {e.Message}",
-                $"check that the credentials may list the bucket. If {elsewhere ?? DurableFile.ParentOf(file)} lacks room for them, "
-                    + $"--{DownloadFolder.Flag} names a folder on another disk");
         }
     }
 
@@ -178,27 +99,6 @@ internal static class BackupSource
 
         return BackupPhrase.Ensure(layout);
     }
-
-    /// <returns>The URL of the newest backup of any server in a bucket's folder; null if it has none, or is no folder.</returns>
-    private static async Task<string?> FindNewestAsync(Uri place, CancellationToken stopping)
-    {
-        try
-        {
-            using IBucket bucket = OpenBucket(SettingsOf(place));
-            string? newest = (await bucket.ListAsync(stopping)).Select(static copy => copy.Name)
-                .Where(static name => name.EndsWith(ClusterBackup.Ending, StringComparison.Ordinal))
-                .MaxBy(static name => name[(name.LastIndexOf('-') + 1)..], StringComparer.Ordinal);
-            return newest is null ? null : $"{place}{newest}";
-        }
-        catch (IOException)
-        {
-            return null; // The download reports the bucket's refusal.
-        }
-    }
-
-    /// <summary>True also if a volume was empty or not delivered, because it may have a later snapshot.</summary>
-    private static bool NeedsRepository(string file, string phrase) => ClusterBackup.ReadLinks(file, phrase).Count > 0
-        || ClusterBackup.ReadTable(file, phrase, TimeProvider.System).Table.Any(static row => row is { Offset: <= 0, HasFiles: false });
 
     public static UpException Unreadable(string source, InvalidDataException reason) => new($"{source} cannot be read: {reason.Message}",
         "kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "

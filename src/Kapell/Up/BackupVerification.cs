@@ -23,7 +23,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
     private const int PageKeys = 200, KeysNamed = 5;
 
     /// <param name="source">A backup's path or URL; null for this server's newest. Of a copy in a bucket, the log is not read.</param>
-    /// <param name="downloadDir">See <see cref="BackupSource.FetchRepositoryAsync"/>.</param>
+    /// <param name="downloadDir">See <see cref="BackupDownload"/>.</param>
     /// <exception cref="UpException">The backup cannot be restored, or differs from the store.</exception>
     public Task RunAsync(string? source, string? downloadDir = null)
     {
@@ -32,10 +32,9 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
             ?? throw new UpException($"{layout.Backups} has no backup", "kapell backup save");
         return AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
-            string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
-                Timeline.End, null);
-            using DownloadFolder? download =
-                await BackupSource.FetchRepositoryAsync(source, file, phrase, downloadDir, sparesDisk: true, stopping);
+            using BackupDownload download = new(source, scratch, downloadDir) { RoomIn = BackupDownload.RoomBesideNode };
+            string file = BackupSource.Choose(await download.FetchAsync(withLog: false, stopping), phrase, Timeline.End, null);
+            await download.FetchRepositoryAsync(file, phrase, stopping);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
             VolumeRestore volumes = new(scratch, new VolumeProgress(time, Console.Error.WriteLine), stopping) { IsTrial = true };
@@ -78,7 +77,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 throw new UpException($"the volumes above cannot be tried in {scratch}; the backup may be whole", "make room there");
             }
 
-            if (volumes.Faults.Count > 0 && download is not null && FindMendable(file, phrase) is [_, ..] packs)
+            if (volumes.Faults.Count > 0 && download.HasRepository && FindMendable(file, phrase) is [_, ..] packs)
             {
                 throw new UpException($"{source} restores without the volumes above, because packs in the bucket are damaged",
                     $"in this server's folder of volumes there, delete {string.Join(' ', packs)}. "

@@ -4,7 +4,7 @@ using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>The folder of a repository that a restore downloads, and deletes at its end. It may be a link to another disk.</summary>
+/// <summary>The folder into which a restore downloads, and which it deletes at its end. It may be a link to another disk.</summary>
 internal sealed class DownloadFolder : IDisposable
 {
     public const string Flag = "download-dir";
@@ -13,7 +13,7 @@ internal sealed class DownloadFolder : IDisposable
 
     private readonly string _path;
 
-    /// <param name="path">The place beside the backup, where readers expect the repository.</param>
+    /// <param name="path">The place of the folder, or of the link to it.</param>
     /// <param name="elsewhere">A folder of the user's, in which a new one takes the files; null for none.</param>
     public DownloadFolder(string path, string? elsewhere)
     {

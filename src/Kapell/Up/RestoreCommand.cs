@@ -61,7 +61,7 @@ internal static class RestoreCommand
         FlagValue<bool> replacesKeys = flags.Bool("replace-keys", false,
             "In the cluster's former folder: take the backup's keys, even if a rotation has retired them since.");
         FlagValue<string> downloads = flags.String(DownloadFolder.Flag, "",
-            "For a backup in a bucket: a folder with room for all its copies of volumes, while the restore runs; empty: the data folder.");
+            "For a backup in a bucket: a folder with room for it and all copies of volumes, during the restore; empty: the data folder.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -197,12 +197,12 @@ internal static class RestoreCommand
             PrivateFile.SetMode(layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute); // as its isolated node's start does
         }
 
-        string file = await BackupSource.FetchAsync(options.Source, layout.DataDir, withLog: options.At is not null, default);
+        using BackupDownload download = new(options.Source, layout.DataDir, options.DownloadDir);
+        string file = await download.FetchAsync(withLog: options.At is not null, default);
         try
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
-            using DownloadFolder? download =
-                await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, options.DownloadDir, sparesDisk: false, default);
+            await download.FetchRepositoryAsync(file, phrase, default);
             ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
             if (restore.LacksParts && options.AcceptDamage is null)

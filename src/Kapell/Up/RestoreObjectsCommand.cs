@@ -58,10 +58,10 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
         await AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
             string[] phrases = typedPhrase is null ? BackupSource.PhrasesOn(layout) : [typedPhrase];
-            string fetched = await BackupSource.FetchAsync(source, scratch, at is not null, stopping);
+            using BackupDownload download = new(source, scratch, DownloadDir) { RoomIn = BackupDownload.RoomBesideNode };
+            string fetched = await download.FetchAsync(withLog: at is not null, stopping);
             (string file, string phrase) = BackupSource.Choose(fetched, phrases, at, acceptDamage);
-            using DownloadFolder? download =
-                await BackupSource.FetchRepositoryAsync(source, file, phrase, DownloadDir, sparesDisk: true, stopping);
+            await download.FetchRepositoryAsync(file, phrase, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
             VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false, At = at };
             await using AsideCluster aside = await AsideCluster.OpenAsync(

@@ -254,9 +254,9 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             VolumeUsage disk = await MeasureAsync(new LocalClaim("", "pvc-none", node, IsProvisioned: true), SilenceMax, stopping);
             return WriteLimit.OfDisk(node, disk.DiskFree, disk.DiskBytes);
         }
-        catch (IOException)
+        catch (MissingRouteException)
         {
-            return null; // If the node is gone instead, the write reports that.
+            return null; // If the node is removed instead, the write reports that.
         }
     }
 
@@ -319,7 +319,7 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         {
             if (answer.StatusCode == HttpStatusCode.NotFound)
             {
-                throw new IOException($"node {claim.Node} is removed, or runs an older program");
+                throw new MissingRouteException($"node {claim.Node} is removed, or runs an older program");
             }
 
             await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline);
@@ -329,6 +329,8 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             throw new IOException($"node {claim.Node} is unreachable or refuses (HTTP {(int)answer.StatusCode}): {reason}");
         }
     }
+
+    private sealed class MissingRouteException(string message) : IOException(message);
 
     /// <summary>The body of a node's answer, with a deadline for each read.</summary>
     /// <param name="dataDir">The folder in which the answer must leave room for the store; null for no limit.</param>

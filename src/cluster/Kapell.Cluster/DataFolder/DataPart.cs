@@ -30,6 +30,9 @@ internal sealed record DataPart(string Name, Saving Saving, string Content)
     /// <summary>The name of the folder in which a restore builds a part, beside its place.</summary>
     public const string Staging = ".restoring";
 
+    /// <summary>The name of the folder into which a restore downloads.</summary>
+    public const string Download = "restore-download";
+
     /// <summary>The prefix of a part's <see cref="Row"/>. No volume's name has a slash.</summary>
     public const string RowPrefix = "data/";
 
@@ -65,6 +68,7 @@ internal sealed record DataPart(string Name, Saving Saving, string Content)
         new("backups", Saving.None, "the backups themselves"),
         new("states", Saving.None, "saved states are backups themselves"),
         new("restore-aside", Saving.None, "the scratch folder of a restore"),
+        new(Download, Saving.None, "a backup that a restore has fetched from a bucket"),
         new(Staging, Saving.None, "a part that a restore is building"),
         new("etcd.*", Saving.None, "a store that is being built, or was set aside"),
         new("pki.replaced-*", Saving.None, "keys that were set aside"),
