@@ -4,7 +4,7 @@ namespace Kapell.SystemTests;
 
 /// <summary><c>kapell volumes</c> and <c>kapell remove --move-volumes</c>, on a pod that writes to two of its three claims.</summary>
 [Trait(Suite.Name, Suite.Quick)]
-[Collection(Lanes.Quick)]
+[Collection(Lanes.QuickVolumes)]
 public sealed class VolumeMoveTests
 {
     private const string Writer = """

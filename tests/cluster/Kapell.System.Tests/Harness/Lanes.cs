@@ -9,6 +9,9 @@ public static class Lanes
     /// <summary>The quick suite, which shares the processors with the unit tests.</summary>
     public const string Quick = "quick";
 
+    /// <summary>The quick tests of volumes, whose labs mostly wait.</summary>
+    public const string QuickVolumes = "quick: volumes";
+
     /// <summary>Tests with whole clusters in a lab or as a process.</summary>
     public const string Clusters = "clusters";
 
