@@ -88,6 +88,7 @@ internal sealed class ContainerdConfig(ClusterLayout layout, NodePrograms progra
         ];
     }
 
+    /// <summary>A handler serves a whole pod, so the sandbox cannot take a faster runtime than its containers.</summary>
     private IEnumerable<ContainerdSetting> Runtimes()
     {
         foreach ((string name, string type,
