@@ -184,6 +184,16 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         await StartContainerdAsync(podRange, stopping);
     }
 
+    /// <summary>Without runc, containerd does not even notice that a container has ended.</summary>
+    public void CheckPrograms()
+    {
+        if (_programs is { Runtime: var program } && !File.Exists(program))
+        {
+            throw new UpException($"{program} is missing, so no container can start or end",
+                $"install the package {Path.GetFileName(program)} again. If the program has moved, stop and start kapell");
+        }
+    }
+
     public void EnsurePaths()
     {
         string? note = MachinePaths.LinkOf(_layout)?.Ensure();

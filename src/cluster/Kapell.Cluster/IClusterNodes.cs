@@ -61,6 +61,12 @@ internal interface IClusterNodes : IAsyncDisposable
         // A simulated node runs no drivers.
     }
 
+    /// <exception cref="UpException">A program that the runtime needs is gone.</exception>
+    void CheckPrograms()
+    {
+        // A simulated node needs none.
+    }
+
     /// <summary>Keeps the machine's network setup at disposal, because an upgrade restarts the program at once.</summary>
     void LeaveNetwork()
     {

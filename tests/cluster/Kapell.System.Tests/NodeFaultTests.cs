@@ -49,6 +49,21 @@ public sealed class NodeFaultTests
         await node.RunAsync("kapell down && cd /var/lib/kapell/containerd && mv root root.damaged && kapell join --detach");
         await server.UntilAsync("^served$", Visit);
 
+        await node.RunAsync(
+            "find /var/lib/kapell/containerd/root/*/snapshots -name pause -type f -exec install /dev/null {} ';'; pkill -KILL -x pause");
+        await server.UntilRefusesAsync("containerd on node1 cannot start a pod.*\\s+next: on that machine, kapell down", "kapell status");
+        await node.RunAsync("kapell down && cd /var/lib/kapell/containerd && mv root root.pause && kapell join --detach");
+        await server.UntilAsync("^served$", Visit);
+
+        // The lab's machines share the host's programs, so runc goes only from this one's view of its folder.
+        await node.RunAsync("""
+            cd $(dirname $(command -v runc)); mkdir /run/upper /run/work
+            mount -t overlay overlay -o lowerdir=$PWD,upperdir=/run/upper,workdir=/run/work $PWD && mv $PWD/runc $PWD/gone
+            """);
+        await server.UntilRefusesAsync("node1 reports runtime: \\S+runc is missing", "kapell status");
+        await node.RefusesAsync("next: install the package runc again", "kapell status");
+        await node.RunAsync("cd $(dirname $(command -v gone)) && mv gone runc");
+
         await node.RunAsync("ip link set $(ls /sys/class/net | grep ^veth | head -1) nomaster");
         await node.UntilAsync("grep \"had left the pods' bridge\" /var/lib/kapell/log/*.log");
         await server.UntilAsync("^served$", Visit);

@@ -14,6 +14,7 @@ internal sealed class SandboxFaults(IEnumerable<KubeObject> pods)
     private static readonly string[] Signs =
     [
         "missing parent", "failed to rename", "invalid database", "bucket: not found", "snapshot does not exist", "failed to mount rootfs",
+        "sandboxes end as soon as they start",
     ];
 
     private static readonly string[] PluginSigns = ["failed to find plugin", "fork/exec", "netplugin failed"];

@@ -226,6 +226,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Report.Nodes = [.. nodes.Select(AddNode)];
             Add("node", NodeRange.Conflicts(nodes), healthy: false);
+            Add("node", WorkerFaults.Among(nodes.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
         }
         else
         {
@@ -460,11 +461,6 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         else
         {
             Add("runtime", $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB");
-        }
-
-        if (Environment.IsPrivilegedProcess && (HostProcess.Find("runc") ?? HostProcess.Find("crun")) is null)
-        {
-            Add("runtime", "runc is missing, so no container can start or end\n  next: install the package runc again", healthy: false);
         }
 
         Add("images", $"http://127.0.0.1:{ready.MirrorPort} from {ready.Images}{(ready.Offline ? ", offline" : "")}");
