@@ -27,7 +27,7 @@ internal static class RemoveCommand
             "Remove the machine although it has local volumes. Their files stay on its disk, out of the cluster's reach.");
         FlagValue<bool> moves = flags.Bool("move-volumes", false,
             "Move its local volumes to other nodes first: from the machine if it answers, else from this server's newest copy.");
-        FlagValue<bool> yes = flags.Bool("yes", false, "With --move-volumes: take a copy without asking about its age.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "With --move-volumes: do not ask about a copy's age, or erasing a deleted claim.");
         FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only check the removal, and name the volumes that would stay behind.");
         flags.Examples.Add("kapell remove server3");
         flags.Examples.Add("kapell remove node2 --move-volumes");

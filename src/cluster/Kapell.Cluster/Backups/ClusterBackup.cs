@@ -9,6 +9,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -168,6 +169,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         StoreMembers members = new(layout, etcdPort, time);
         StoreProgress own = await StoreProgress.ReadAsync(members, time, stopping);
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
+        using IDisposable? loan = RoomLoan.Take(layout.Volumes);
         using FileDraft draft = new(file);
         string cidr = File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "";
         BackupFacts facts = new(at, own.Revision, cidr, withVolumes)

@@ -7,6 +7,7 @@ using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
@@ -237,13 +238,17 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     [SupportedOSPlatform("linux")]
     public async Task<string?> FindErasureAsync(string node, long bytes, CancellationToken stopping)
     {
-        VolumeUsage disk = await MeasureAsync(new LocalClaim("", "pvc-none", node, IsProvisioned: true), SilenceMax, stopping);
-        KeptFolder[] kept = bytes == 0 || disk.DiskFree - bytes >= DeletedVolumeSweeper.ReserveOf(disk.DiskBytes) ? []
-            : await ListKeptAsync(node, stopping);
-        string[] erased = [.. kept.Where(folder => folder.Room < bytes && folder.Deleted.Claim != DeletedVolumes.Replaced)
-            .Select(static folder => folder.Deleted.Volume)];
-        return erased.Length == 0 ? null : $"for lack of room, {node} will ERASE the kept files of "
-            + $"{CountedNoun.Of(erased.Length, "deleted claim")}, such as that with the volume {erased[0]}";
+        KeptFolder[] kept = bytes == 0 ? []
+            : Array.FindAll(await ListKeptAsync(node, stopping), static folder => folder.Deleted.Claim != DeletedVolumes.Replaced);
+        string Erases(string why, KeptFolder[] folders) => $"{why}, {node} will ERASE the kept files of "
+            + $"{CountedNoun.Of(folders.Length, "deleted claim")}, such as volumes/{DeletedVolumes.FolderName}/{folders[0].Deleted.Name}";
+        if (Array.FindAll(kept, folder => folder.Room < bytes) is [_, ..] erased)
+        {
+            return Erases("for lack of room", erased);
+        }
+
+        long inodes = kept.Length > 0 ? kept[0].SpareInodes : long.MaxValue;
+        return inodes < bytes / SnapshotReader.DiskBlockBytes ? Erases($"if it gets more than {Math.Max(0, inodes)} files", kept) : null;
     }
 
     /// <returns>Null for a node of an earlier release, which does not tell its room.</returns>

@@ -35,6 +35,9 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
     /// <summary>True if the volume had no files.</summary>
     public bool IsEmpty { get; init; }
 
+    /// <summary>True for a row of a backup with <see cref="VolumeSection.Empty"/>.</summary>
+    public bool IsOnlyNote { get; init; }
+
     /// <summary>The last copy with files, if <see cref="Best"/> has chosen an empty one.</summary>
     public SavedCopy? Fuller { get; private init; }
 
@@ -191,8 +194,12 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
                     ? copy with { Time = own.Time > copy.Time ? own.Time : copy.Time, Order = own.Order, Measure = own.Measure }
                     : copy with { Order = copy.Time > time.GetUtcNow() ? 0 : copy.Order };
             string[] folders = Array.ConvertAll(Phrases(), phrase => VolumeRepository.FolderOf(layout, phrase));
-            return [.. backups.Values.SelectMany(static copies => copies).Select(Completed)
-                .Concat(shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy))
+            SavedCopy[] all = [.. backups.Values.SelectMany(static copies => copies).Select(Completed)
+                .Concat(shared.Where(static found => found.Snapshot.IsBetweenBackups()).Select(static found => found.Copy))];
+
+            // A backup's mere note that a volume was empty must not hide a copy.
+            HashSet<string> copied = [.. all.Where(static copy => !copy.IsOnlyNote).Select(static copy => copy.Volume)];
+            return [.. all.Where(copy => !copy.IsOnlyNote || !copied.Contains(copy.Volume))
                 .Select(copy => copy with { LaterPhrases = folders.TakeWhile(folder => folder != copy.Repository).Count() })];
         }
     }
@@ -221,6 +228,11 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
             return (long)extent.Data.Length;
         });
 
+    /// <summary>The blocks that the files and folders inside a tree's first folder take, in bytes.</summary>
+    private static long RoomOf(IEnumerable<TreeEntry> entries, CancellationToken stopping) => entries
+        .Where(static entry => entry is FolderStart or FileEntry or FileContent).Skip(1)
+        .Sum(entry => SnapshotReader.RoomOf(BytesOf([entry], stopping)));
+
     private static IEnumerable<TreeEntry> ReadSnapshot(string folder, string phrase, BlobId tree, string scratch)
     {
         using SnapshotReader reader = new(folder, phrase, scratch);
@@ -245,12 +257,14 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
         from backup in BackupContents.Of([file], Phrases(), time)
         let repository = VolumeRepository.FolderOf(layout, backup.Phrase)
         from row in backup.Volumes.Values
-        where row.Offset > 0
-        select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
+        where row.Offset is > 0 or VolumeSection.Empty
+        let read = row.Offset > 0 ? scratch => ReadSection(backup, row, scratch) : SavedCopy.Empty.Read
+        select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, read)
         {
             Backup = backup.File,
             Repository = repository,
             IsEmpty = !row.HasFiles,
-            Measure = stopping => BytesOf(ReadSection(backup, row, layout.DataDir), stopping),
+            IsOnlyNote = row.Offset == VolumeSection.Empty,
+            Measure = stopping => RoomOf(read(layout.DataDir), stopping),
         };
 }

@@ -61,28 +61,26 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     /// <returns>False if restic's lock has prevented that in a repository.</returns>
     public static bool Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping, DateTimeOffset? copiesSince = null)
     {
-        // The copies stay as long as the backups around them, whose retention allows for outages and wrong clocks.
-        IEnumerable<string> names = ClusterBackup.List(layout.Backups).Select(static backup => backup.Name);
-        IEnumerable<string> kept = new BackupExpiry(layout, time).UnexpiredOf(names);
-        DateTimeOffset usual = kept.Select(ClusterBackup.TimeOf).Append(time.GetUtcNow() - BackupSettings.Of(layout).Keep).Min()!.Value;
+        DateTimeOffset usual = UsualSince(layout, time);
         bool isDone = true;
-        foreach ((_, string phrase) in List(layout))
+        foreach ((string phrase, string[] existing) in VolumesToKeep(layout, time))
         {
             using VolumeRepository repository = new(layout, phrase, time, stopping);
-            isDone &= repository.Expire(copiesSince > usual ? copiesSince.Value : usual, existing: [], isShort: copiesSince is not null);
+            isDone &= repository.Expire(copiesSince > usual ? copiesSince.Value : usual, existing, isShort: copiesSince is not null);
         }
 
         return isDone;
     }
 
     /// <summary>The bytes that an early expiry of all snapshots between backups could free.</summary>
-    public static long SpareBytes(ClusterLayout layout, TimeProvider time, CancellationToken stopping) => List(layout).Sum(found =>
-    {
-        using VolumeRepository repository = new(layout, found.Phrase, time, stopping);
-        long BytesKept(DateTimeOffset since, bool isShort) =>
-            repository.Open().BytesOf(repository.PlanExpiry(since, existing: [], isShort).Trees, stopping);
-        return BytesKept(DateTimeOffset.MinValue, isShort: false) - BytesKept(DateTimeOffset.MaxValue, isShort: true);
-    });
+    public static long SpareBytes(ClusterLayout layout, TimeProvider time, CancellationToken stopping) =>
+        VolumesToKeep(layout, time).Sum(found =>
+        {
+            using VolumeRepository repository = new(layout, found.Phrase, time, stopping);
+            long BytesKept(DateTimeOffset since, bool isShort) =>
+                repository.Open().BytesOf(repository.PlanExpiry(since, found.Volumes, isShort).Trees, stopping);
+            return BytesKept(DateTimeOffset.MinValue, isShort: false) - BytesKept(DateTimeOffset.MaxValue, isShort: true);
+        });
 
     /// <summary>The times from which hourly snapshots may stay, to be tried in turn until there is room.</summary>
     public static IEnumerable<DateTimeOffset> ShorterRetentions(TimeSpan keep, DateTimeOffset now)
@@ -152,6 +150,29 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         }
 
         return true;
+    }
+
+    /// <summary>The copies stay as long as the backups around them, whose retention allows for outages and wrong clocks.</summary>
+    private static DateTimeOffset UsualSince(ClusterLayout layout, TimeProvider time)
+    {
+        IEnumerable<string> names = ClusterBackup.List(layout.Backups).Select(static backup => backup.Name);
+        IEnumerable<string> kept = new BackupExpiry(layout, time).UnexpiredOf(names);
+        return kept.Select(ClusterBackup.TimeOf).Append(time.GetUtcNow() - BackupSettings.Of(layout).Keep).Min()!.Value;
+    }
+
+    /// <summary>
+    /// Gives for each repository the volumes that may still exist, and whose last copy it may have. A backup lists a volume also if that is
+    /// empty, or if its node is dead.
+    /// </summary>
+    private static List<(string Phrase, string[] Volumes)> VolumesToKeep(ClusterLayout layout, TimeProvider time)
+    {
+        string current = BackupPhrase.Ensure(layout), folder = FolderOf(layout, current);
+        DateTimeOffset since = UsualSince(layout, time);
+        List<SavedCopy> copies = new VolumeCopies(layout, time).List();
+        string[] existing = [.. BackupContents.Of(ClusterBackup.List(layout.Backups), [current, .. BackupPhrase.Former(layout)], time)
+            .SelectMany(static backup => backup.Volumes.Keys).Union(copies.Where(c => c.Time >= since).Select(static c => c.Volume))];
+        string[] uncopied = [.. existing.Except(copies.Where(c => c.Repository == folder && c.IsWhole).Select(static c => c.Volume))];
+        return [.. List(layout).Select(found => (found.Phrase, found.Phrase == current ? existing : uncopied))];
     }
 
     /// <returns>The snapshots that go, and the trees that stay.</returns>

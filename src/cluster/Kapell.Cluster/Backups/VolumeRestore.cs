@@ -5,7 +5,6 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
-using Kapell.Storage;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -18,7 +17,6 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     public const string Staging = ".restoring";
 
     private const int BadSector = 5; // EIO
-    private const string Replaced = ".replaced-";
     private readonly HashSet<string> _unpacked = [];
     private bool _mayHideVolumes;
 
@@ -63,8 +61,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     public List<string> Warnings { get; } = [];
 
     /// <summary>True for the folders that restores keep beside the volumes, on a server or a kubelet.</summary>
-    public static bool IsWorkFolder(string name) => name is Staging or DeletedVolumes.FolderName
-        || name.StartsWith(Replaced, StringComparison.Ordinal) || name.StartsWith(".receiving-", StringComparison.Ordinal);
+    public static bool IsWorkFolder(string name) => name is Staging or DeletedVolumes.FolderName or VolumeFolder.DiskCheck
+        || name.StartsWith(VolumeFolder.SetAsidePrefix, StringComparison.Ordinal)
+        || name.StartsWith(".receiving-", StringComparison.Ordinal);
 
     /// <summary>True if the backup holds files of a volume, or has damage that may hide them.</summary>
     public bool MayHold(string volume) => _mayHideVolumes || Found.Contains(volume);
@@ -278,8 +277,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         bool isEmptyFolder = present is { Exists: true, LinkTarget: null } && !present.EnumerateFileSystemInfos().Any();
         if (Path.Exists(present.FullName) && !isEmptyFolder)
         {
-            string kept = Path.Combine(folder, $"{Replaced}{Guid.NewGuid().ToString()[..8]}-{volume}");
-            DurableFile.Rename(present.FullName, kept);
+            string kept = VolumeFolder.SetAside(folder, volume);
             Warnings.Add(VisibleText.Line($"warning: the volume {volume} had files; they are in {kept} until you delete that folder"));
         }
     }

@@ -7,6 +7,8 @@ namespace Kapell.Cluster.Restic;
 /// <summary>Reads volumes from a repository, beside any writer.</summary>
 internal sealed class SnapshotReader : IDisposable
 {
+    public const int DiskBlockBytes = 4096;
+
     private readonly Repository _repository;
     private readonly BlobIndex _index;
     private readonly BlobReader _blobs;
@@ -65,14 +67,17 @@ internal sealed class SnapshotReader : IDisposable
         }
     }
 
-    /// <summary>Estimates the room that a tree needs, rather too low, because a run of equal blocks may be a hole.</summary>
+    /// <summary>The room that a file or folder takes on a disk. An empty one counts as a block, for its inode and its name.</summary>
+    public static long RoomOf(long length) => Math.Max(1, (length + DiskBlockBytes - 1) / DiskBlockBytes) * DiskBlockBytes;
+
+    /// <summary>Estimates the room that a volume's content needs, rather too low, because a run of equal blocks may be a hole.</summary>
     public long Measure(BlobId tree, CancellationToken stopping)
     {
         using TreeCursor cursor = new(_blobs, _scratch);
         using SpoolTable<long, bool> linked = new(_scratch);
         bool IsFirstName(TreeNode node) => node.LinkNumber == 0 || linked.Set(node.LinkNumber, true);
         long bytes = 0;
-        foreach (TreeNode node in cursor.Survey(tree, enters: static _ => true, stopping).Where(IsFirstName))
+        foreach (TreeNode node in cursor.Survey(tree, enters: static _ => true, stopping).Skip(1).Where(IsFirstName))
         {
             (long runs, BlobId? last) = (0, null);
             foreach (BlobId block in cursor.Content)
@@ -80,7 +85,7 @@ internal sealed class SnapshotReader : IDisposable
                 (runs, last) = (block == last ? runs : runs + 1, block);
             }
 
-            bytes += Math.Min(node.Length, runs * BlobWriter.BlockBytes);
+            bytes += RoomOf(Math.Min(node.Length, runs * BlobWriter.BlockBytes));
         }
 
         return bytes;

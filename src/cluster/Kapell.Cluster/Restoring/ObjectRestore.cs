@@ -305,7 +305,8 @@ internal sealed class ObjectRestore(
                 }
                 else if (item.Resource.BuiltIn == "persistentvolumeclaims" && claims.IsSaved(volume))
                 {
-                    report.Note(item.Title, "its volume has files, so the saved ones are left out; empty it to get them");
+                    report.Note(item.Title, "its volume has files, so the saved ones are left out. kapell volumes restore puts one of "
+                        + "this server's copies in their place; for another source, first move the present files away");
                 }
             }
 

@@ -98,6 +98,7 @@ internal sealed class ClaimCopier(
         bool hasNewVolume = Array.Exists(due, claim => !_attempts.ContainsKey(claim.Volume) && !inBackup.Contains(claim.Volume));
         long began = time.GetTimestamp();
         BackupSettings.EnsureFolder(layout);
+        using (RoomLoan.Take(layout.Volumes))
         using (VolumeRepository repository = new(layout, BackupPhrase.Ensure(layout), time, stopping) { Scrubs = false })
         {
             VolumeBackup copy = new(sections: null, layout, new VolumeProgress(time, say: null), time) { Repository = repository };

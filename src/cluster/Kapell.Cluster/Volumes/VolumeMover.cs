@@ -300,7 +300,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             {
                 bool erasesSource = _planned.Append(move).SelectMany(static m => m.Copies.Values)
                     .Any(copy => copy.LeftOn is var (keeper, kept) && keeper == node.Name && kept.Room < planned + bytes);
-                why = erasesSource || !CopyRoom.Fits(bytes, disk, planned) ? $"its disk has too little room for {bytes >> 20} MiB"
+                why = erasesSource || !CopyRoom.Fits(bytes, disk, planned) ? LacksRoom(move, node.Name)
                     : await FindForeignFolderAsync(volumes, node.Name, stopping);
             }
 
@@ -325,6 +325,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             && _planned.Exists(m => m.Target == node && m.Group.Pods.Count == 0 && m.Group.Namespace == group.Namespace));
         return choices.MaxBy(choice => (HasRelative(choice.Node), choice.Free)).Node;
     }
+
+    /// <summary>An owner who makes room must not delete the folder that the move would read.</summary>
+    private string LacksRoom(VolumeMove move, string node) => $"its disk has too little room for {move.Bytes >> 20} MiB" + string.Concat(
+        from copy in move.Copies.Values
+        where copy.LeftOn?.Node == node
+        let folder = $"volumes/{DeletedVolumes.FolderName}/{copy.LeftOn!.Value.Folder.Deleted.Name}"
+        select $" (keep {folder} there, which has the newest files"
+            + (node == Server ? $"; renamed to volumes/{copy.Volume}, it is taken where it is)" : ")"));
 
     /// <summary>A node that has some of the claims, as after an interruption, may get the others.</summary>
     private bool IsCandidate(KubeObject node, ClaimGroup group) => node.Name != Leaving && !group.Claims.All(c => c.Node == node.Name);

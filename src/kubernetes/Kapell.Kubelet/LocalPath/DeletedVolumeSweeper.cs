@@ -15,6 +15,9 @@ internal sealed class DeletedVolumeSweeper(
     public static readonly TimeSpan Grace = TimeSpan.FromHours(1);
 
     private const long LastReserve = 256L << 20, ReserveMin = 1L << 30, ReserveMax = 10L << 30;
+
+    /// <summary>The reserve while a copy runs: below the sixth that a copy leaves, and above the 15 % of DiskPressure.</summary>
+    private const double ShareBesideCopy = 0.155;
     private const long FastDiskBytesPerSecond = 1L << 30;
     private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(1), PauseMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(10);
@@ -187,7 +190,14 @@ internal sealed class DeletedVolumeSweeper(
 
         long reserve = ReserveOf(disk.CapacityBytes);
         bool isErasingUseless = disk.AvailableBytes < reserve && AreTiny(deleted.List());
-        return disk.AvailableBytes - (isErasingUseless ? ReserveMin : reserve);
+        reserve = isErasingUseless ? ReserveMin : reserve;
+        if (disk.AvailableBytes < reserve && deleted.IsCopyRunning)
+        {
+            // Capped, so that the rounds stay close together, and one comes soon after the copy.
+            return Math.Min(0, disk.AvailableBytes - Math.Min(reserve, (long)(disk.CapacityBytes * ShareBesideCopy)));
+        }
+
+        return disk.AvailableBytes - reserve;
     }
 
     /// <summary>True if the volumes together take at most a thousandth of the disk.</summary>

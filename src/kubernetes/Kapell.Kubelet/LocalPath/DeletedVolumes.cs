@@ -58,6 +58,9 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>True while there is a <see cref="Scratch"/> folder. A running server deletes that of a killed command.</summary>
     public bool IsRoomBorrowed => Directory.Exists(Path.Combine(DurableFile.ParentOf(volumes), Scratch));
 
+    /// <summary>True while a copy has a <see cref="RoomLoan"/>.</summary>
+    public bool IsCopyRunning => OperatingSystem.IsLinux() && RoomLoan.Exists(volumes);
+
     public static bool IsBeingErased(DeletedVolume deleted) => deleted.Volume.StartsWith(Erasing, StringComparison.Ordinal);
 
     /// <summary>Lists the folders, the first deletion first. An entry with any other name is not ours, and is left alone.</summary>

@@ -172,7 +172,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
     }
 
-    /// <summary>Puts the folder of a volume that has moved to another node among the <see cref="DeletedVolumes"/>.</summary>
+    /// <summary>Puts the folder of a volume that has moved to another node out of the way.</summary>
     private async Task RetireOldCopyAsync(KubeObject? volume, CancellationToken cancellation)
     {
         bool IsOld(KubeObject v) => VolumeHold.HasOldCopyOn(v, _node) && VolumeHold.Of(v) is null && IsHere(v);
@@ -182,9 +182,18 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
 
         // The cache may miss that the volume is moving back.
+        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is not { } current || !IsOld(current))
+        {
+            return;
+        }
+
         DateTimeOffset until = _queue.Time.GetUtcNow() + DeletedVolumes.UsualKeep;
-        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is { } current && IsOld(current)
-            && new DeletedVolumes(_folder).TryKeep(volume.Name, DeletedVolumes.Replaced, until))
+        if (VolumeHold.LostNodesOf(current).Contains(_node) && VolumeFolder.HasFiles(Path.Combine(_folder, volume.Name)))
+        {
+            _events.Warning(current, "FormerFilesKept", $"{_node} was lost with this volume, and is back. Its files are in "
+                + $"{VolumeFolder.SetAside(_folder, volume.Name)} until you delete that folder");
+        }
+        else if (new DeletedVolumes(_folder).TryKeep(volume.Name, DeletedVolumes.Replaced, until))
         {
             OnKept?.Invoke();
         }

@@ -8,11 +8,25 @@ internal static class VolumeFolder
     /// <summary>The mode of a new volume: 0777 as in k3s, because pods may run as any user.</summary>
     public const UnixFileMode Everybody = (UnixFileMode)0x1FF;
 
+    /// <summary>The prefix of a folder beside the volumes that has a volume's former files, and that only a person deletes.</summary>
+    public const string SetAsidePrefix = ".replaced-";
+
+    /// <summary>The empty file beside the volumes by which a node checks a disk that has only those.</summary>
+    public const string DiskCheck = ".disk-check";
+
     private const string LostAndFound = "lost+found";
 
     /// <summary>False also for a new file system, which has only an empty <c>lost+found</c>.</summary>
     public static bool HasFiles(string folder) => Directory.Exists(folder) && new DirectoryInfo(folder).EnumerateFileSystemInfos().Any(
         static entry => entry is not DirectoryInfo { Name: LostAndFound, LinkTarget: null } lost || lost.EnumerateFileSystemInfos().Any());
+
+    /// <returns>The folder's new path, which begins with <see cref="SetAsidePrefix"/>.</returns>
+    public static string SetAside(string volumes, string volume)
+    {
+        string kept = Path.Combine(volumes, $"{SetAsidePrefix}{Guid.NewGuid().ToString()[..8]}-{volume}");
+        DurableFile.Rename(Path.Combine(volumes, volume), kept);
+        return kept;
+    }
 
     /// <summary>Removes a folder without files, so that the restored one can take its name.</summary>
     /// <exception cref="IOException">The folder has files, or is a mount point.</exception>

@@ -54,6 +54,7 @@ internal sealed class CopyEndpoint(string root, PodFreezer freezer, TimeProvider
 
     private void Send(HttpContext context, string[] volumes, long stamps)
     {
+        using IDisposable? loan = RoomLoan.Take(root);
         using MomentCopy copy = new(root, volumes, time)
         {
             Pause = volumes.All(volume => freezer.CompanionsOf(volume) is []) ? null : meanwhile => freezer.Pause(volumes, meanwhile),

@@ -57,7 +57,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
-        _volumes = new VolumeEndpoint(options.LocalPathDir, services.Client, services.Freezer, time);
+        _volumes = new VolumeEndpoint(options.LocalPathDir, options.NodeName, services.Client, services.Freezer, time);
         _kept = new KeptEndpoint(new DeletedVolumes(options.LocalPathDir));
         _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);

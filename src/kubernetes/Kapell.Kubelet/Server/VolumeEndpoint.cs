@@ -21,7 +21,7 @@ namespace Kapell.Kubelet.Server;
 /// <param name="root">The folder of all volumes.</param>
 /// <param name="client">Null on a node without an API server.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer freezer, TimeProvider time)
+internal sealed class VolumeEndpoint(string root, string node, KubeClient? client, PodFreezer freezer, TimeProvider time)
 {
     public static bool IsName(string volume) =>
         volume.StartsWith("pvc-", StringComparison.Ordinal) && volume.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-');
@@ -154,8 +154,16 @@ internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer
             throw new IOException("a pod uses the volume");
         }
 
-        if (VolumeFolder.HasFiles(Path.Combine(root, volume))
-            && !new DeletedVolumes(root).TryKeep(volume, DeletedVolumes.Replaced, time.GetUtcNow() + DeletedVolumes.UsualKeep))
+        if (!VolumeFolder.HasFiles(Path.Combine(root, volume)))
+        {
+            return;
+        }
+
+        if (VolumeHold.LostNodesOf(current).Contains(node))
+        {
+            VolumeFolder.SetAside(root, volume);
+        }
+        else if (!new DeletedVolumes(root).TryKeep(volume, DeletedVolumes.Replaced, time.GetUtcNow() + DeletedVolumes.UsualKeep))
         {
             throw new IOException("the disk is too full to set the volume's files aside");
         }

@@ -456,6 +456,38 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task The_last_copy_of_a_volume_that_no_backup_has_stays_while_room_is_short()
+    {
+        await _server.StartAsync();
+        Write("table", 1);
+        string phrase = BackupPhrase.Ensure(Layout);
+        BlobId tree = ClusterBackup.ReadLinks(await SaveAsync(), phrase)["pvc-a"].Tree;
+        using (VolumeRepository repository = new(Layout, phrase, _clock, None))
+        {
+            repository.AddSnapshot(tree, "pvc-late", "dead", [], backup: null);
+        }
+
+        _clock.Jump(TimeSpan.FromHours(3));
+        VolumeRepository.Expire(Layout, _clock, None, copiesSince: DateTimeOffset.MaxValue);
+
+        Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-late"));
+    }
+
+    [Fact]
+    public async Task The_size_of_a_copy_counts_a_block_for_each_small_file()
+    {
+        await _server.StartAsync();
+        for (int i = 0; i < 256; i++)
+        {
+            Write($"mail-{i}", 10);
+        }
+
+        await SaveAsync();
+
+        Assert.InRange(Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-a")).Measure(None), MiB, 2 * MiB);
+    }
+
+    [Fact]
     public async Task A_backup_of_a_former_phrase_serves_an_undo_and_expires()
     {
         await _server.StartAsync();

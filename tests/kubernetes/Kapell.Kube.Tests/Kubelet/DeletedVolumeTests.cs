@@ -163,6 +163,23 @@ public sealed class DeletedVolumeTests : IDisposable
     }
 
     [Theory]
+    [InlineData(17, true)]
+    [InlineData(15, false)]
+    public void A_running_copy_costs_no_folder_until_disk_pressure_is_near(int percentFree, bool isKept)
+    {
+        Delete("pvc-a", new string('a', 9 << 20));
+        _disk = () => new(AvailableBytes: 8 * GiB * percentFree / 100, CapacityBytes: 8 * GiB, 0, 0, 0);
+        using (RoomLoan.Take(_folder.Path))
+        {
+            Pass(TimeSpan.Zero);
+            Assert.Equal(isKept, Kept.Length == 1);
+        }
+
+        Pass(TimeSpan.Zero);
+        Assert.Empty(Kept);
+    }
+
+    [Theory]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(2)]
