@@ -184,13 +184,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         await StartContainerdAsync(podRange, stopping);
     }
 
-    /// <summary>Without runc, containerd does not even notice that a container has ended.</summary>
-    public void CheckPrograms()
+    public void CheckMachine()
     {
-        if (_programs is { Runtime: var program } && !File.Exists(program))
+        if (_programs is { } programs)
         {
-            throw new UpException($"{program} is missing, so no container can start or end",
-                $"install the package {Path.GetFileName(program)} again. If the program has moved, stop and start kapell");
+            MachineFaults.Check(_layout, programs);
         }
     }
 

@@ -152,7 +152,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
             _duties.Start(new Duty("paths", "PathsNotLinked", MachineRole.Period, EnsurePathsAsync));
-            _duties.Start(new Duty("runtime", "RuntimeMissing", MachineRole.Period, stopping => Task.Run(Nodes.CheckPrograms, stopping)));
+            _duties.Start(new Duty("runtime", "MachineFailed", MachineRole.Period, stopping => Task.Run(Nodes.CheckMachine, stopping)));
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));

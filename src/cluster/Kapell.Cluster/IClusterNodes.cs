@@ -61,10 +61,10 @@ internal interface IClusterNodes : IAsyncDisposable
         // A simulated node runs no drivers.
     }
 
-    /// <exception cref="UpException">A program that the runtime needs is gone.</exception>
-    void CheckPrograms()
+    /// <exception cref="UpException">A program that pods need is gone, or their disk has failed.</exception>
+    void CheckMachine()
     {
-        // A simulated node needs none.
+        // A simulated node needs neither.
     }
 
     /// <summary>Keeps the machine's network setup at disposal, because an upgrade restarts the program at once.</summary>

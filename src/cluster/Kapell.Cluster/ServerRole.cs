@@ -182,6 +182,9 @@ internal sealed class ServerRole : MachineRole
     /// <summary>True for a hosted cluster's only replica: no server joins it, and its keys are never rotated.</summary>
     private bool StaysAlone => Options.IsHosted && Standby is null;
 
+    /// <summary>A hosted cluster's pod does not start without its volume.</summary>
+    private bool MarksDisk => !Options.IsHosted && MachineMark.Of(Layout, Options.Durable) is not null;
+
     public override void CheckFolder()
     {
         new CopyIdentity(Layout).RefuseOriginalAddress(Options.VirtualIp);
@@ -189,6 +192,11 @@ internal sealed class ServerRole : MachineRole
         {
             throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",
                 "kapell join brings it back; for a cluster of its own choose another folder with --data-dir");
+        }
+
+        if (Platform.IsLinux && MarksDisk)
+        {
+            new DiskMark(Layout).Check();
         }
     }
 
@@ -289,6 +297,11 @@ internal sealed class ServerRole : MachineRole
         if (Options.KeptFlags.Count > 0)
         {
             new KeptFlags(Layout).Write(Options.KeptFlags, Options.InForce);
+        }
+
+        if (Platform.IsLinux && MarksDisk && new DiskMark(Layout).TryUpdate() is { } warning)
+        {
+            Parts.Say(warning);
         }
     }
 

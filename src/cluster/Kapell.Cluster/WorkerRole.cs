@@ -152,7 +152,8 @@ internal sealed class WorkerRole(
     {
         bool isKept = _certificates.IsGood(NodeCertificates.Client, _cluster!.AuthorityPem); // set by FindClusterAsync
         bool needsNew = !isKept, isTaken = false;
-        await UntilAsync("the cluster has not accepted this node", AskCluster, async () =>
+        const string Next = AskCluster + ". If it refuses this node as Unauthorized, run kapell invite there, and its command here";
+        await UntilAsync("the cluster has not accepted this node", Next, async () =>
         {
             if (needsNew)
             {

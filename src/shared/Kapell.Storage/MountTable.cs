@@ -60,6 +60,10 @@ public static class MountTable
             .OrderByDescending(static m => m.Length)];
     }
 
+    /// <summary>The mount point of the file system that holds a path.</summary>
+    [SupportedOSPlatform("linux")]
+    public static string PointOf(string path) => Holding(RealPath(path)).LastOrDefault()?[4] ?? "/";
+
     /// <summary>True if the mount that holds a path passes new mounts on to its copies in other namespaces.</summary>
     [SupportedOSPlatform("linux")]
     public static bool IsShared(string path) => Holding(RealPath(path)).LastOrDefault() is { } mount

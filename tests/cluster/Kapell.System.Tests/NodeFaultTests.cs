@@ -45,7 +45,7 @@ public sealed class NodeFaultTests
             """);
         await lab.LabAsync("kill", "node1");
         await lab.LabAsync("start", "node1");
-        await server.UntilRefusesAsync("default/site-\\w+ is down.*exec format error", "kapell status");
+        await server.UntilRefusesAsync("default/site is down.*exec format error", "kapell status");
         await node.RunAsync("kapell down && cd /var/lib/kapell/containerd && mv root root.damaged && kapell join --detach");
         await server.UntilAsync("^served$", Visit);
 
@@ -75,7 +75,7 @@ public sealed class NodeFaultTests
         await server.UntilAsync("the node itself needs the hostPort 6443", "kubectl get events");
 
         await server.RunAsync("kubectl cordon node1 && kubectl delete pod -l app=site");
-        await server.UntilRefusesAsync("default/site-\\w+ is down.*unschedulable", "kapell status");
+        await server.UntilRefusesAsync("Deployment default/site is down.*unschedulable", "kapell status");
         await server.RunAsync("kubectl uncordon node1");
         await server.UntilAsync("^served$", Visit);
         await server.UntilAsync("kapell status");

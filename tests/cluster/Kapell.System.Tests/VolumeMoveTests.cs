@@ -361,6 +361,16 @@ public sealed class VolumeMoveTests
             """);
         await server.SaysAsync("with volumes", "kapell backup save");
 
+        // A claim that has never had a file does not stop the removal.
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim,
+              metadata: {name: unused, annotations: {volume.kubernetes.io/selected-node: node1}},
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+            """);
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/unused --timeout=3m");
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await lab.On("node1").RunAsync("cd /var/lib/kapell/volumes; for one in pvc-*; do echo late >$one/only-here; done; sync -f .");
+
         await lab.LabAsync("kill", "node1");
         await server.RefusesAsync("--move-volumes", "kapell remove node1");
         await server.RefusesAsync("ago; what was written on node1 since then is lost", "kapell remove node1 --move-volumes </dev/null");
@@ -368,5 +378,12 @@ public sealed class VolumeMoveTests
         await server.SaysAsync("^server true$", Place);
         await server.SaysAsync("^last$", Mark);
         await server.UntilAsync("kapell status");
+
+        // The machine was only off, and its folders have files that no copy has.
+        Shell repaired = lab.On("node1");
+        await lab.LabAsync("start", "node1");
+        await repaired.UntilAsync($"kapell down; {(await server.RunAsync("kapell invite")).Trim()} {MachineLab.StartFlags}");
+        await repaired.UntilAsync("^4$", "cat /var/lib/kapell/volumes/.replaced-*/only-here | wc -l");
+        await repaired.SaysAsync("4 folders with the former files of a volume", "kapell status");
     }
 }

@@ -19,9 +19,8 @@ internal static class RefusedWorkloads
         foreach (KubeObject failure in failures.DistinctBy(static e => e.Root.Get("involvedObject").Text("uid")).Take(WorkloadsMax))
         {
             JsonElement owner = failure.Root.Get("involvedObject");
-            if (await LacksPodsAsync(client, owner, stopping)
-                && await ListEventsAsync(client, failure.Namespace, $"involvedObject.uid={owner.Text("uid")}", stopping) is [var last, ..]
-                && last.Root.Text("reason") == "FailedCreate")
+            if (await FindOwnerAsync(client, owner, stopping) is { } workload
+                && await FindLastAsync(client, owner.Text("kind"), workload, stopping) is { } last)
             {
                 errors.Add(last.Root.Text("message"));
             }
@@ -30,13 +29,19 @@ internal static class RefusedWorkloads
         return errors;
     }
 
+    /// <returns>The event of the last attempt; null if that has succeeded, or no pod is lacking.</returns>
+    public static async Task<KubeObject?> FindLastAsync(KubeClient client, string kind, KubeObject workload, CancellationToken stopping) =>
+        LacksPods(kind, workload)
+        && await ListEventsAsync(client, workload.Namespace, $"involvedObject.uid={workload.Uid}", stopping) is [var last, ..]
+        && last.Root.Text("reason") == "FailedCreate" ? last : null;
+
     /// <summary>Lists events, the last one first. A revision is a number without leading zeros.</summary>
     private static async Task<KubeObject[]> ListEventsAsync(KubeClient client, string space, string selector, CancellationToken stopping) =>
         [.. (await client.ListAsync(Resources.Events, space, ListOptions.None with { FieldSelector = selector }, stopping)).Items
             .OrderByDescending(static e => e.ResourceVersion.Length)
             .ThenByDescending(static e => e.ResourceVersion, StringComparer.Ordinal)];
 
-    private static async Task<bool> LacksPodsAsync(KubeClient client, JsonElement owner, CancellationToken stopping)
+    private static async Task<KubeObject?> FindOwnerAsync(KubeClient client, JsonElement owner, CancellationToken stopping)
     {
         GroupVersionResource? resource = owner.Text("kind") switch
         {
@@ -47,16 +52,14 @@ internal static class RefusedWorkloads
             _ => null,
         };
         ObjectKey key = new(owner.Text("namespace"), owner.Text("name"));
-        if (resource is not { } kind || await client.FindAsync(kind, key, stopping) is not { } found || found.Uid != owner.Text("uid"))
-        {
-            return false;
-        }
-
-        return owner.Text("kind") switch
-        {
-            "DaemonSet" => found.Status.Long("currentNumberScheduled") < found.Status.Long("desiredNumberScheduled"),
-            "Job" => !found.Status.Items("conditions").Any(static c => c.Text("status") == "True"), // neither ended nor suspended
-            _ => found.Status.Long("replicas") < found.Spec.Long("replicas"),
-        };
+        return resource is { } kind && await client.FindAsync(kind, key, stopping) is { } found && found.Uid == owner.Text("uid")
+            ? found : null;
     }
+
+    private static bool LacksPods(string kind, KubeObject workload) => kind switch
+    {
+        "DaemonSet" => workload.Status.Long("currentNumberScheduled") < workload.Status.Long("desiredNumberScheduled"),
+        "Job" => !workload.Status.Items("conditions").Any(static c => c.Text("status") == "True"), // neither ended nor suspended
+        _ => workload.Status.Long("replicas") < workload.Spec.Long("replicas"),
+    };
 }

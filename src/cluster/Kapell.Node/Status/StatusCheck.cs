@@ -9,6 +9,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Volumes;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Machines;
@@ -74,6 +75,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
 
         NameFormerStores();
+        NameFormerVolumes();
         foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // measured anew above
         {
             Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
@@ -102,6 +104,18 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Add("former", $"{CountedNoun.Of(all.Length, "store")} from before a repair or restore, the last in {newest}; "
                 + "delete that if no object is missing");
+        }
+    }
+
+    /// <summary>A folder that a restore or a lost node's return has set aside may be the only place of some files.</summary>
+    private void NameFormerVolumes()
+    {
+        string[] all = Directory.Exists(layout.Volumes) && MayRead(layout.ConfFile("kubelet.kubeconfig"))
+            ? Directory.GetDirectories(layout.Volumes, VolumeFolder.SetAsidePrefix + "*") : [];
+        if (all.Length > 0)
+        {
+            Add("former", $"{CountedNoun.Of(all.Length, "folder")} with the former files of a volume, such as "
+                + $"{VisibleText.Line(all[0])}; delete each once you need none of its files");
         }
     }
 
@@ -238,6 +252,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Report.Pods = CountPhases("pods", pods);
         await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
         await CheckSandboxesAsync(api, ready, pods ?? []);
+        await CheckHarmfulPodsAsync(api, ready, nodes ?? [], new HarmfulPods((pods ?? []).Select(KubeObject.From)), runs);
         List<ProblemException> missing = await new MissingObjects(path => ListAsync(api, path))
             .FindAsync(part => runs(part) && !ready.NoNode, ready.ServiceCidr, $"a start creates it again: {Restart()}");
         Add("objects", missing.Select(ProblemException.Show), healthy: false);
@@ -282,6 +297,21 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             healthy: false);
     }
 
+    private async Task CheckHarmfulPodsAsync(
+        ClusterClient api, ReadyState ready, JsonObject[] nodes, HarmfulPods pods, Func<string, bool> runs)
+    {
+        JsonObject[] claims = pods.UseClaims ? await ListAsync(api, "/api/v1/persistentvolumeclaims") ?? [] : [];
+        Add("claim", pods.OnDeletedClaims(claims.Select(KubeObject.From), time.GetUtcNow()).Select(ProblemException.Show), healthy: false);
+        Add("tunnel", runs("routes") && runs("cni") && nodes.Length > 1 ? pods.OnTunnel().Select(ProblemException.Show) : [], false);
+        if (runs("ingress") && pods.UseWebPorts && await ListAsync(api, "/apis/networking.k8s.io/v1/ingresses") is { } sites
+            && Array.Exists(sites, static site => site["spec"].Text("ingressClassName") == "kapell"))
+        {
+            HashSet<string> servers = [ready.NodeName, .. nodes.Select(KubeObject.From)
+                .Where(static node => node.Labels.ContainsKey("node-role.kubernetes.io/control-plane")).Select(static node => node.Name)];
+            Add("traffic", pods.OnIngress(servers).Select(ProblemException.Show), healthy: false);
+        }
+    }
+
     private string Restart() => $"kapell down --keep-containers {NamedCluster.FlagOf(layout)}; kapell up {NamedCluster.FlagOf(layout)}";
 
     /// <summary>Looks for symptoms only if no cause is known, because a full disk or a dead webhook needs its own command.</summary>
@@ -301,7 +331,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
                 Add("leader", ProblemException.Show(idle), healthy: false);
             }
 
-            StuckPods stuck = new(admin, node => ResetAdvice(node, ready), time);
+            StuckWorkloads stuck = new(admin, node => ResetAdvice(node, ready), time);
             List<ProblemException> found = await stuck.FindAsync(pods.Select(KubeObject.From), deadline.Token);
             Add("stuck", found.Select(ProblemException.Show), healthy: false);
         }
@@ -439,6 +469,10 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote. "
                 + "It takes pods again five minutes later");
+        }
+        else if (pressures.Contains("MemoryPressure"))
+        {
+            Continue("  next: give its pods memory limits; kubectl top pods -A shows their use. It takes pods again five minutes later");
         }
 
         return status;

@@ -13,9 +13,12 @@ internal sealed class NodeDisk(string folder)
 
     /// <summary>Opens a file for writing, which a file system refuses once it has given up after an error. Nothing is written.</summary>
     /// <returns>Null if the disk takes writes, or is only full.</returns>
-    public string? FindFault()
+    public string? FindFault() => FindFault(Path.Combine(folder, "disk-check"));
+
+    /// <inheritdoc cref="FindFault()"/>
+    /// <param name="path">An empty file that is kept for this check.</param>
+    public static string? FindFault(string path)
     {
-        string path = Path.Combine(folder, "disk-check");
         try
         {
             // Only a creation waits for a file system that is frozen for a snapshot.

@@ -50,6 +50,13 @@ internal sealed partial class ContainerDiagnosis(
             return null;
         }
 
+        // The node has stopped this container, and its pod waits for a volume before it starts again.
+        if (status.Get("state").Has("terminated") && pod.Condition("PodReadyToStartContainers").Text("status") == "False"
+            && pod.Status.Text("phase") == "Running" && events.Any(static e => e.Root.Text("reason") == "FailedMount"))
+        {
+            return null;
+        }
+
         if (await ByStateAsync() is not { } found)
         {
             return null;

@@ -1,0 +1,55 @@
+using Kapell.Base;
+using Kapell.Core.Pods;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Objects;
+
+/// <summary>Finds the pods that run well, and yet take other traffic, or write to a claim that ends with them.</summary>
+internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
+{
+    private const int TunnelPort = 8472;
+
+    private readonly KubeObject[] _running = [.. pods.Where(static pod => pod.Status.Text("phase") == "Running" && !pod.IsDeleting)];
+
+    public bool UseClaims => _running.Any(static pod => ClaimsOf(pod).Any());
+
+    public bool UseWebPorts => Takers("TCP", 80, 443).Any();
+
+    public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
+
+    /// <param name="servers">The nodes on which the built-in ingress serves a site.</param>
+    public IEnumerable<ProblemException> OnIngress(IReadOnlySet<string> servers) => Takers("TCP", 80, 443)
+        .Where(taker => servers.Contains(taker.Pod.Spec.Text("nodeName"))).Select(static taker => Took(taker, "the built-in ingress"));
+
+    /// <summary>A claim's deletion waits for its pods, possibly for months. Their successors then get an empty volume.</summary>
+    public IEnumerable<ProblemException> OnDeletedClaims(IEnumerable<KubeObject> claims, DateTimeOffset now)
+    {
+        foreach (KubeObject claim in claims)
+        {
+            if (KubeTime.TryParse(claim.Metadata.Text("deletionTimestamp"), out DateTimeOffset at) && now - at > TimeSpan.FromMinutes(1)
+                && Array.Find(_running, pod => pod.Namespace == claim.Namespace && ClaimsOf(pod).Contains(claim.Name)) is { } user)
+            {
+                yield return new(
+                    VisibleText.Line($"the claim {claim.Key} was deleted, and loses its volume as soon as the pod {user.Name} ends"),
+                    VisibleText.Line("scale the pod's workload to 0, which ends the claim. To keep the files, then run kapell restore --at "
+                        + $"{KubeTime.Format(at.AddSeconds(-1))} --only {claim.Namespace}/pvc/{claim.Name} before you scale it up"));
+            }
+        }
+    }
+
+    private static IEnumerable<string> ClaimsOf(KubeObject pod) => pod.Spec.Items("volumes")
+        .Where(static volume => volume.Has("persistentVolumeClaim")).Select(static v => v.Get("persistentVolumeClaim").Text("claimName"));
+
+    private static ProblemException Took((KubeObject Pod, int Port) taker, string victim) => new(
+        VisibleText.Line($"the hostPort {taker.Port} of the pod {taker.Pod.Key} takes the traffic of {victim} on "
+            + taker.Pod.Spec.Text("nodeName")), "give that pod's workload another hostPort, or delete it");
+
+    /// <summary>A pod on the host's network gets no redirection, and fails to listen instead.</summary>
+    private IEnumerable<(KubeObject Pod, int Port)> Takers(string protocol, params int[] ports) =>
+        from pod in _running
+        where !pod.Spec.Bool("hostNetwork")
+        from port in HostPort.Of(pod.Spec)
+        where port.Protocol == protocol && ports.Contains(port.Port)
+            && (port.Address == "0.0.0.0" || port.Address == pod.Status.Text("hostIP"))
+        select (pod, port.Port);
+}

@@ -1,0 +1,184 @@
+using System.Text.Json;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Core.Pods;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Objects;
+
+/// <summary>
+/// Finds the workloads that have run, and are down because their pods cannot be created or started, whatever the cause. A new workload that
+/// has never run, and a program that fails by itself, are no faults of the cluster.
+/// </summary>
+/// <param name="reset">Gives the command that empties a node's containerd.</param>
+internal sealed class StuckWorkloads(KubeClient client, Func<string, string> reset, TimeProvider time)
+{
+    private const int PodsMax = 3, ProblemsMax = 5;
+
+    /// <summary>Within this time, a pod that is down may be starting, and a workload's new pod may be its first.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan LogWithin = TimeSpan.FromSeconds(5);
+
+    /// <summary>The words of runc and of the dynamic linker for a program or library that is empty or damaged.</summary>
+    private static readonly string[] DamageSigns = [": exec format error", ": file too short", ": invalid ELF header"];
+    private readonly HashSet<string> _silentNodes = [];
+
+    public async Task<List<ProblemException>> FindAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
+    {
+        List<ProblemException> found = [];
+        foreach (Workload workload in (await Workload.ListAsync(client, pods, stopping)).Where(static workload => workload.IsDown))
+        {
+            if (found.Count < ProblemsMax && await ExplainAsync(workload, stopping) is var (why, next))
+            {
+                found.Add(new(VisibleText.Line($"{workload.Kind} {workload.Object.Key} is down, because {why}"), VisibleText.Line(next)));
+            }
+        }
+
+        return found;
+    }
+
+    private static DateTimeOffset? TimeOf(JsonElement parent, string field) =>
+        KubeTime.TryParse(parent.Text(field), out DateTimeOffset at) ? at : null;
+
+    private static DateTimeOffset? BirthOf(KubeObject o) => TimeOf(o.Metadata, "creationTimestamp");
+
+    private static DateTimeOffset? DownSince(KubeObject pod) => TimeOf(pod.Condition("Ready"), "lastTransitionTime") ?? BirthOf(pod);
+
+    private static bool IsWellAfter(DateTimeOffset? later, DateTimeOffset? earlier) => later - earlier > TimeSpan.FromSeconds(5);
+
+    /// <summary>True if the pod has once been ready, or replaces another.</summary>
+    private static bool HasRun(Workload workload, KubeObject pod) => workload.Kind == "CronJob"
+        ? workload.Object.Status.Has("lastSuccessfulTime")
+        : IsWellAfter(DownSince(pod), TimeOf(pod.Status, "startTime")) || BirthOf(pod) - BirthOf(workload.Object) >= Grace;
+
+    /// <summary>A time in the future is from before the clock was set back.</summary>
+    private bool IsLongAgo(DateTimeOffset? at) => (time.GetUtcNow() - at)?.Duration() >= Grace;
+
+    private async Task<(string Why, string Next)?> ExplainAsync(Workload workload, CancellationToken stopping)
+    {
+        IEnumerable<KubeObject> down = workload.Pods.Where(pod => !pod.IsDeleting && !ClaimGroup.HasFinished(pod) && !pod.IsReady()
+            && IsLongAgo(DownSince(pod)) && HasRun(workload, pod));
+
+        // A Job may wait its turn for room.
+        foreach (KubeObject pod in down.Where(pod => workload.Kind != "CronJob" || pod.Spec.Has("nodeName")).Take(PodsMax))
+        {
+            if (await ExplainAsync(pod, stopping) is var (why, next))
+            {
+                return ($"its pod {pod.Name} cannot start: {why}", next);
+            }
+        }
+
+        if (workload.Kind == "StatefulSet" && Array.Find(workload.Pods, IsHeldByFinalizer) is { } held)
+        {
+            return ($"its pod {held.Name} cannot be replaced while it has the finalizer {held.Metadata.Items("finalizers").First()}",
+                "start that finalizer's controller; if it is gone for good: "
+                    + $"kubectl patch pod {held.Name} --namespace {held.Namespace} -p '{{\"metadata\": {{\"finalizers\": null}}}}'");
+        }
+
+        return await FindRefusalAsync(workload, stopping) is { } refusal
+            ? ($"its pods are refused: {refusal}",
+                $"kapell why {workload.Kind.ToLowerInvariant()}/{workload.Object.Name} --namespace {workload.Object.Namespace}")
+            : null;
+    }
+
+    private bool IsHeldByFinalizer(KubeObject pod) => pod.Metadata.Items("finalizers").Any()
+        && time.GetUtcNow() - TimeOf(pod.Metadata, "deletionTimestamp") >= Grace;
+
+    /// <returns>Null unless the workload's controller has been failing to create a pod for a while, and not from the start.</returns>
+    private async Task<string?> FindRefusalAsync(Workload workload, CancellationToken stopping)
+    {
+        KubeObject owner = workload.Object;
+        bool IsLasting(DateTimeOffset? since) => IsLongAgo(since) && IsWellAfter(since, BirthOf(owner));
+        if (workload.Kind is "Deployment" or "ReplicaSet")
+        {
+            JsonElement failure = owner.Condition("ReplicaFailure");
+            return failure.Text("status") == "True" && IsLasting(TimeOf(failure, "lastTransitionTime")) ? failure.Text("message") : null;
+        }
+
+        return workload.Kind != "CronJob" && await RefusedWorkloads.FindLastAsync(client, workload.Kind, owner, stopping) is { } last
+            && IsLasting(TimeOf(last.Root, "firstTimestamp")) ? last.Root.Text("message") : null;
+    }
+
+    /// <returns>Null if the fault is the program's, or nothing has failed, as during a long pull.</returns>
+    private async Task<(string Why, string Next)?> ExplainAsync(KubeObject pod, CancellationToken stopping)
+    {
+        string why = $"kapell why pod/{pod.Name} --namespace {pod.Namespace}", node = pod.Spec.Text("nodeName");
+        string damaged = $"if its image's files on {node} are damaged: {reset(node)}";
+        if (node.Length == 0)
+        {
+            JsonElement scheduled = pod.Condition("PodScheduled");
+            return scheduled.Text("reason") == "Unschedulable" ? (scheduled.Text("message"), why) : null;
+        }
+
+        // A container that runs and is not ready may only be waiting for one that cannot start.
+        JsonElement[] unready = [.. pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
+            .Where(static container => !container.Bool("ready"))];
+        if (unready.Any(IsUpToProgram) && unready.All(container => IsUpToProgram(container) || AwaitsItsTurn(container)))
+        {
+            foreach (JsonElement ended in unready.Where(container => IsUpToProgram(container) && !container.Get("state").Has("running")))
+            {
+                string line = await ReadLastLineAsync(pod, ended.Text("name"), stopping);
+                if (Array.Exists(DamageSigns, sign => line.EndsWith(sign, StringComparison.Ordinal)))
+                {
+                    return (line, $"{why}; {damaged}");
+                }
+            }
+
+            return null;
+        }
+
+        ListOptions ofPod = ListOptions.None with { FieldSelector = $"involvedObject.uid={pod.Uid},type=Warning" };
+        if ((await client.ListAsync(Resources.Events, pod.Namespace, ofPod, stopping)).Items
+            .Where(static warning => warning.Root.Text("reason") is not ("BackOff" or "FailedScheduling" or "NodeNotReady" or "Unhealthy"))
+            .MaxBy(static warning => (warning.Root.Text("lastTimestamp"), warning.Root.Text("message").Length)) is not { } last)
+        {
+            return null;
+        }
+
+        string next = last.Root.Text("reason") switch
+        {
+            "FailedKillPod" => $"kubectl delete pod {pod.Name} --namespace {pod.Namespace}",
+            _ when SandboxFaults.StartErrors(pod).Any() => $"{why}; make sure that /run on {node} has room; {damaged}",
+            _ => why,
+        };
+        return (last.Root.Text("message"), next);
+    }
+
+    private static bool AwaitsItsTurn(JsonElement container) =>
+        container.Get("state", "waiting").Text("reason") is "PodInitializing" or "ContainerCreating";
+
+    /// <summary>True if a container's program runs, or ends by itself. One that stays ended cannot start again.</summary>
+    private bool IsUpToProgram(JsonElement container)
+    {
+        JsonElement state = container.Get("state");
+        bool backsOff = state.Get("waiting").Text("reason") == "CrashLoopBackOff";
+        JsonElement end = (backsOff ? container.Get("lastState") : state).Get("terminated");
+        return state.Has("running")
+            || (end.Text("reason") is "Error" or "OOMKilled" or "Completed" && (backsOff || !IsLongAgo(TimeOf(end, "finishedAt"))));
+    }
+
+    /// <returns>Empty if the log is gone, as when the container has just started again, or if its node does not send it.</returns>
+    private async Task<string> ReadLastLineAsync(KubeObject pod, string container, CancellationToken stopping)
+    {
+        if (_silentNodes.Contains(pod.Spec.Text("nodeName")))
+        {
+            return "";
+        }
+
+        Uri route = new($"/api/v1/namespaces/{pod.Namespace}/pods/{pod.Name}/log?container={container}&tailLines=1&limitBytes=1000",
+            UriKind.Relative);
+        using CancellationTokenSource deadline = new(LogWithin, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        try
+        {
+            using HttpRequestMessage request = new(HttpMethod.Get, route);
+            using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+            return answer.IsSuccessStatusCode ? (await answer.Content.ReadAsStringAsync(deadline.Token)).Trim() : "";
+        }
+        catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
+        {
+            _silentNodes.Add(pod.Spec.Text("nodeName"));
+            return "";
+        }
+    }
+}

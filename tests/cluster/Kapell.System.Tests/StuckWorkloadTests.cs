@@ -1,0 +1,105 @@
+using System.Text.RegularExpressions;
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+/// <summary>An owner's acts that stop an application later, while the cluster is well. <c>kapell status</c> names each.</summary>
+[Trait(Suite.Name, Suite.Slow)]
+public sealed class StuckWorkloadTests
+{
+    private const string Sleeper = "name: a, image: busybox, imagePullPolicy: IfNotPresent, command: [sleep, 1d]";
+    private const string Restart = "kapell down --now && kapell up " + MachineLab.StartFlags;
+
+    [Fact(Explicit = true)]
+    public async Task Status_names_what_an_owner_has_broken_unawares()
+    {
+        await using MachineLab lab = new();
+        await lab.WithWeightAsync(processes: 1, lab.UpAsync(nodes: 0));
+        Shell server = lab.On("server");
+        await WorkloadsThatCannotComeBackAreNamedAsync(server);
+        await PodsThatRunAndDoHarmAreNamedAsync(server);
+        await DisksAreCheckedAsync(server);
+    }
+
+    private static async Task WorkloadsThatCannotComeBackAreNamedAsync(Shell server)
+    {
+        const string NeedsSecret = "envFrom: [{secretRef: {name: gone}}]";
+        await server.RunAsync("kubectl create configmap gone && kubectl create secret generic gone && kubectl create serviceaccount gone");
+        await server.ApplyAsync(string.Join("\n---\n",
+            Workload("Deployment", "mounts", $"containers: [{{{Sleeper}, volumeMounts: [{{name: v, mountPath: /v}}]}}], "
+                + "volumes: [{name: v, configMap: {name: gone}}]"),
+            Workload("Deployment", "refused", $"serviceAccountName: gone, containers: [{{{Sleeper}}}]"),
+            Workload("Deployment", "pair", $"containers: [{{{Sleeper}, readinessProbe: {{tcpSocket: {{port: 80}}, periodSeconds: 2}}}}, "
+                + $"{{name: b, image: busybox, imagePullPolicy: IfNotPresent, command: [httpd, -f], {NeedsSecret}}}]"),
+            Workload("Deployment", "recreated", $"containers: [{{{Sleeper}, {NeedsSecret}}}]", "strategy: {type: Recreate}, "),
+            Workload("StatefulSet", "held", $"containers: [{{{Sleeper}}}]"),
+            Workload("Deployment", "serves", $"containers: [{{{Sleeper}}}]")));
+        await server.UntilAsync("^6$", "kubectl get pods | grep -Ec '(1/1|2/2) +Running'");
+
+        // Within its first half minute, a workload counts as new.
+        string born = await server.RunAsync("date +%s -d $(kubectl get deployment serves -ojsonpath={.metadata.creationTimestamp})");
+        await server.UntilAsync($"[ $(date +%s) -gt $(({born.Trim()} + 31)) ]");
+        await server.RunAsync($$$"""
+            set -e
+            kubectl delete configmap/gone secret/gone serviceaccount/gone
+            kubectl set image deployment/serves a=typo
+            kubectl rollout restart deployment/recreated
+            kubectl patch pod held-0 -p '{"metadata": {"finalizers": ["test.example/gone"]}}'
+            kubectl delete pod -l 'app in (refused, pair, held)' --wait=false
+            {{{Restart}}}
+            """);
+        await server.UntilRefusesAsync("(?s)mounts is down.*configmap \"gone\" not found.*pair is down.*secret \"gone\" not found"
+            + ".*recreated is down.*refused is down, because its pods are refused.*held is down.*test.example/gone", "kapell status");
+        await server.SaysAsync("^deployment/mounts .*cannot start: a volume cannot be mounted", "kapell why deployment/mounts");
+
+        string status = (await server.TryAsync("kapell status")).Output;
+        await server.RunAsync(Regex.Match(status, "gone for good: (.*)").Groups[1].Value);
+        await server.RunAsync("kubectl create configmap gone && kubectl create secret generic gone && kubectl create serviceaccount gone");
+        await server.UntilAsync("kapell status");
+        await server.RunAsync("kubectl delete deployments,statefulsets --all");
+    }
+
+    private static async Task PodsThatRunAndDoHarmAreNamedAsync(Shell server)
+    {
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: rows},
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+            """);
+        await server.ApplyAsync(Workload("Deployment", "edge",
+            $"containers: [{{{Sleeper}, ports: [{{containerPort: 80, hostPort: 80}}], volumeMounts: [{{name: v, mountPath: /v}}]}}], "
+                + "volumes: [{name: v, persistentVolumeClaim: {claimName: rows}}]"));
+        await server.RunAsync("kubectl rollout status deployment/edge && kubectl exec deployment/edge -- touch /v/kept");
+        await server.UntilAsync("kapell backup save && kapell status");
+        await server.RunAsync("sleep 2; kubectl delete pvc rows --wait=false && kubectl create ingress site --rule 'site.test/*=site:80'");
+        await server.UntilRefusesAsync("hostPort 80 of the pod default/edge-\\S+ takes the traffic of the built-in", "kapell status");
+        await server.RunAsync("kubectl delete ingress site");
+
+        await server.UntilRefusesAsync("the claim default/rows was deleted", "kapell status");
+        string status = (await server.TryAsync("kapell status")).Output;
+        await server.RunAsync("kubectl scale deployment/edge --replicas 0");
+        await server.UntilAsync("^0$", "kubectl get pv -oname | wc -l");
+        await server.RunAsync(Regex.Match(status, "run (kapell restore .*) before").Groups[1].Value);
+        await server.RunAsync("kubectl scale deployment/edge --replicas 1");
+        await server.UntilAsync("kubectl exec deployment/edge -- ls /v/kept");
+        await server.RunAsync("kubectl delete deployment/edge");
+    }
+
+    private static async Task DisksAreCheckedAsync(Shell server)
+    {
+        await server.RunAsync("mount -t tmpfs -o ro disk /var/lib/kapell/volumes");
+        await server.UntilRefusesAsync("the disk of /var/lib/kapell/volumes takes no writes", "kapell status");
+        await server.RunAsync("umount /var/lib/kapell/volumes");
+
+        const string Up = "kapell up --data-dir /run/lab/disk/second/kapell " + MachineLab.StartFlags;
+        await server.RunAsync($"""
+            set -e
+            kapell down --now; cd /run/lab/disk; mkdir second real; mount --bind real second
+            {Up}; kapell down --now --data-dir /run/lab/disk/second/kapell; umount --lazy second
+            """);
+        await server.RefusesAsync("second, which had it, is not mounted", Up);
+    }
+
+    private static string Workload(string kind, string name, string pod, string more = "") =>
+        $"{{apiVersion: apps/v1, kind: {kind}, metadata: {{name: {name}}}, spec: {{{more}selector: {{matchLabels: {{app: {name}}}}}, "
+        + $"template: {{metadata: {{labels: {{app: {name}}}}}, spec: {{terminationGracePeriodSeconds: 1, {pod}}}}}}}}}";
+}
