@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
 
 namespace Kapell.SystemTests;
 
@@ -381,8 +382,8 @@ public sealed class VolumeMoveTests
 
         // The machine was only off, and its folders have files that no copy has.
         Shell repaired = lab.On("node1");
-        await lab.LabAsync("start", "node1");
-        await repaired.UntilAsync($"kapell down; {(await server.RunAsync("kapell invite")).Trim()} {MachineLab.StartFlags}");
+        await new Shell("env").RefusesAsync("node1 was removed", $"'{Programs.Kapell}' lab start --name {lab.Name} node1");
+        await repaired.RunAsync($"{(await server.RunAsync("kapell invite")).Trim()} {MachineLab.StartFlags}");
         await repaired.UntilAsync("^4$", "cat /var/lib/kapell/volumes/.replaced-*/only-here | wc -l");
         await repaired.SaysAsync("4 folders with the former files of a volume", "kapell status");
     }
