@@ -64,6 +64,10 @@ public static class MountTable
     [SupportedOSPlatform("linux")]
     public static string PointOf(string path) => Holding(RealPath(path)).LastOrDefault()?[4] ?? "/";
 
+    /// <summary>The device of the file system that holds a path. Bind mounts of one file system share it.</summary>
+    [SupportedOSPlatform("linux")]
+    public static string? DeviceOf(string path) => Holding(RealPath(path)).LastOrDefault()?[2];
+
     /// <summary>True if the mount that holds a path passes new mounts on to its copies in other namespaces.</summary>
     [SupportedOSPlatform("linux")]
     public static bool IsShared(string path) => Holding(RealPath(path)).LastOrDefault() is { } mount

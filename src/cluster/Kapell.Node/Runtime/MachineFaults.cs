@@ -28,7 +28,7 @@ internal static class MachineFaults
 
         // The kubelet checks the disk of its own folder.
         string[] elsewhere = [.. ((string[])[Path.Combine(layout.Containerd, "root"), layout.Volumes])
-            .Where(folder => Directory.Exists(folder) && MountTable.PointOf(folder) != MountTable.PointOf(layout.Kubelet))];
+            .Where(folder => Directory.Exists(folder) && MountTable.DeviceOf(folder) != MountTable.DeviceOf(layout.Kubelet))];
         foreach (string folder in elsewhere)
         {
             if (NodeDisk.FindFault(Path.Combine(folder, VolumeFolder.DiskCheck)) is not null)
