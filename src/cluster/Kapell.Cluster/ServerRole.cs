@@ -102,6 +102,10 @@ internal sealed class ServerRole : MachineRole
             if (!Options.IsHosted)
             {
                 yield return new("spare", "KeysNotCopied", Period, _ => CheckSpareKeysAsync());
+
+                // Each server meets the faults of the whole cluster by itself.
+                yield return new NodeFaults(this, static duty => duty is "runtime" or "certs")
+                    .AsDuty(() => new ApiServers(Layout).Known.Count > 1);
             }
 
             if (Options.Consul)

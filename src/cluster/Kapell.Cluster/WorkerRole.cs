@@ -29,12 +29,10 @@ internal sealed class WorkerRole(
     TimeProvider time, TextWriter output) : MachineRole(options, time, output)
 {
     private const string AskCluster = "is the cluster up? kapell status, on its machine, shows it";
-    private const string ReportDuty = "report";
     private static readonly string[] BothCertificates = [NodeCertificates.Client, NodeCertificates.Serving];
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
     private readonly ServerTracker _servers = new(new ClusterLayout(options.DataDir), time);
-    private readonly WorkerFaults _faults = new(time);
     private IReadOnlyDictionary<string, string> _saved = new Dictionary<string, string>();
     private ClusterFacts? _cluster;
     private bool _hasFormerAddress; // true while the Node and the serving certificate await this machine's new address
@@ -44,7 +42,7 @@ internal sealed class WorkerRole(
     public override IEnumerable<Duty> Duties =>
     [
         new("node", "NodeDutyFailed", Period, FollowClusterAsync) { IsExclusive = true },
-        new(ReportDuty, "FaultsNotReported", Period, ReportFaultsAsync),
+        new NodeFaults(this, static _ => true).AsDuty(static () => true),
         new("scratch", "ScratchNotDeleted", TimeSpan.FromMinutes(1), stopping => Task.Run(() => ScratchFolder.Sweep(Layout), stopping)),
     ];
 
@@ -430,27 +428,6 @@ internal sealed class WorkerRole(
         await LearnServersAsync(own, stopping);
         return node is not null && await FollowKeysAsync(own, node, stopping);
     }, stopping);
-
-    private async Task ReportFaultsAsync(CancellationToken stopping)
-    {
-        Dictionary<string, ProblemException> faults = Cluster.Duties.FaultsOf(Layout);
-        faults.Remove(ReportDuty);
-        using KubeClient own = Connect();
-        KubeObject? node = null;
-        try
-        {
-            node = await _node.FindAsync(own, stopping);
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            _faults.Forget(); // The duty "node" shows that the cluster does not answer.
-        }
-
-        if (node is not null && _node.IsClaimed(node))
-        {
-            await _faults.PublishAsync(own, node, faults, stopping);
-        }
-    }
 
     /// <summary>Restarts the pods if their addresses are from another range. A Node that is created again may get any.</summary>
     private async Task UseRangeAsync(ClusterOptions node, string address, string range, CancellationToken stopping)

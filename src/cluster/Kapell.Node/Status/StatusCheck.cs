@@ -240,7 +240,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Report.Nodes = [.. nodes.Select(AddNode)];
             Add("node", NodeRange.Conflicts(nodes), healthy: false);
-            Add("node", WorkerFaults.Among(nodes.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
+            IEnumerable<KubeObject> others = nodes.Select(KubeObject.From).Where(node => node.Name != ready.NodeName);
+            Add("node", NodeFaults.Among(others).Select(ProblemException.Show), healthy: false);
         }
         else
         {
