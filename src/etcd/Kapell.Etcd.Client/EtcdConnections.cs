@@ -169,6 +169,7 @@ internal sealed class EtcdConnections : IDisposable
                 UseProxy = false,
                 SslOptions = Tls(options),
             };
+            PlainDialer.Use(handler);
             EtcdLogin? login = options.User.Length > 0 ? new EtcdLogin(options.User, options.Password) : null;
             bool isSecure = endpoint.StartsWith("https://", StringComparison.OrdinalIgnoreCase);
             Uri address = new(endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : "http://" + endpoint);
@@ -182,8 +183,6 @@ internal sealed class EtcdConnections : IDisposable
                     MaxReceiveMessageSize = null,
                     MaxSendMessageSize = 64 << 20,
                     MaxRetryAttempts = null,
-                    // gRPC's default back-off grows to two minutes, during which a recovered member would stay unused.
-                    MaxReconnectBackoff = TimeSpan.FromSeconds(2),
                     Credentials = login is null ? null
                         : ChannelCredentials.Create(isSecure ? ChannelCredentials.SecureSsl : ChannelCredentials.Insecure,
                             CallCredentials.FromInterceptor(login.AddTokenAsync)),

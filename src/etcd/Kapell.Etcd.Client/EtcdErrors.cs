@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using Grpc.Core;
 
 namespace Kapell.Etcd.Client;
@@ -49,8 +48,5 @@ internal static class EtcdErrors
         {
             HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError
                 or HttpRequestError.SecureConnectionError,
-        }
-        // Grpc.Net.Client connects its subchannel before it sends the first call, so this error means that nothing was sent.
-        || (e.Status.DebugException is SocketException
-            && e.Status.Detail.StartsWith("Error connecting to subchannel", StringComparison.Ordinal));
+        };
 }

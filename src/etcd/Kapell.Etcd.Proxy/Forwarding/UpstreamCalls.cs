@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using Grpc.Core;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
@@ -74,11 +73,10 @@ internal sealed class UpstreamCalls(Upstreams upstreams)
 
     private static RpcException Plain(RpcException e, Upstream upstream) => new(
         new Status(e.StatusCode, e.Status.DebugException is not { } here ? e.Status.Detail
-            : NeverSent(e) ? $"etcd grpc-proxy: cannot connect to {upstream.Address}: {here.Message}"
+            : NeverSent(e) ? $"etcd grpc-proxy: cannot connect to {upstream.Address}: {here.GetBaseException().Message}"
             : $"etcd grpc-proxy: the connection to {upstream.Address} broke: {here.Message}"), e.Trailers);
 
-    // A channel reports a failed connect as a bare SocketException; later failures are wrapped.
-    private static bool NeverSent(RpcException e) => e.Status.DebugException is SocketException
-        or HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError
+    private static bool NeverSent(RpcException e) => e.Status.DebugException
+        is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError
             or HttpRequestError.NameResolutionError };
 }

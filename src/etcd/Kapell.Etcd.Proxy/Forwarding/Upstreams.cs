@@ -201,6 +201,7 @@ internal sealed class Upstreams : IAsyncDisposable
     {
         SocketsHttpHandler handler = new() { UseProxy = false, EnableMultipleHttp2Connections = true,
             ConnectTimeout = TimeSpan.FromSeconds(5) };
+        PlainDialer.Use(handler);
         if (tls.CertFile.Length > 0 != (tls.KeyFile.Length > 0))
         {
             throw new FlagException($"KeyFile and CertFile must both be present[key: {tls.KeyFile}, cert: {tls.CertFile}]");
