@@ -18,6 +18,7 @@ internal sealed class BackupDownload(string source, string parent, string? elsew
 {
     /// <summary>A backup without volumes is rarely larger, and must be readable on a short disk too.</summary>
     private const long SmallBytes = 64 << 20;
+    private const int RoundsMax = 100;
 
     private readonly string _path = Path.Combine(parent, DataPart.Download);
     private DownloadFolder? _folder;
@@ -98,14 +99,29 @@ internal sealed class BackupDownload(string source, string parent, string? elsew
         try
         {
             IReadOnlyList<(string Name, long Bytes)> objects = await bucket.ListAsync(stopping);
-            RepositoryMirror mirror = new(repository, bucket, BackupCopies.PrefixOf(server, beside), objects);
-            if (mirror.Bytes > Room)
+            RepositoryMirror Mirror() => new(repository, bucket, BackupCopies.PrefixOf(server, beside), objects) { Resumes = true };
+            if (Mirror().Bytes > Room)
             {
-                throw new IOException($"this disk cannot spare {mirror.Bytes >> 20} MiB");
+                throw new IOException($"this disk cannot spare {Mirror().Bytes >> 20} MiB");
             }
 
-            await mirror.DownloadAsync(stopping);
-            HasRepository = true;
+            for (int round = 1; !HasRepository; round++)
+            {
+                try
+                {
+                    await Mirror().DownloadAsync(stopping);
+                    HasRepository = true;
+                }
+                catch (IOException) when (round < RoundsMax)
+                {
+                    // A running server may have pruned the bucket meanwhile, and moved blobs into new packs.
+                    (IReadOnlyList<(string Name, long Bytes)> before, objects) = (objects, await bucket.ListAsync(stopping));
+                    if (!before.Except(objects).Any())
+                    {
+                        throw;
+                    }
+                }
+            }
         }
         catch (IOException e)
         {

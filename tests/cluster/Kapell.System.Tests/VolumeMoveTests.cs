@@ -386,5 +386,8 @@ public sealed class VolumeMoveTests
         await repaired.RunAsync($"{(await server.RunAsync("kapell invite")).Trim()} {MachineLab.StartFlags}");
         await repaired.UntilAsync("^4$", "cat /var/lib/kapell/volumes/.replaced-*/only-here | wc -l");
         await repaired.SaysAsync("4 folders with the former files of a volume", "kapell status");
+        await repaired.RunAsync("kapell down --now");
+        await server.RunAsync("kubectl delete node/node1 pvc/unused");
+        await server.UntilAsync("^3$", "kubectl get pv -o name | wc -l");
     }
 }

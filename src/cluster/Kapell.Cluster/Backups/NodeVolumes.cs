@@ -241,7 +241,8 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         KeptFolder[] kept = bytes == 0 ? []
             : Array.FindAll(await ListKeptAsync(node, stopping), static folder => folder.Deleted.Claim != DeletedVolumes.Replaced);
         string Erases(string why, KeptFolder[] folders) => $"{why}, {node} will ERASE the kept files of "
-            + $"{CountedNoun.Of(folders.Length, "deleted claim")}, such as volumes/{DeletedVolumes.FolderName}/{folders[0].Deleted.Name}";
+            + $"{CountedNoun.Of(folders.Length, "deleted or restored claim")}, "
+            + $"such as volumes/{DeletedVolumes.FolderName}/{folders[0].Deleted.Name}";
         if (Array.FindAll(kept, folder => folder.Room < bytes) is [_, ..] erased)
         {
             return Erases("for lack of room", erased);

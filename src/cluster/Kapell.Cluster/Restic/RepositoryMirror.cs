@@ -22,6 +22,9 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
 
     public long Bytes => _there.Values.Sum();
 
+    /// <summary>True lets a download skip the files that an earlier round of it has fetched.</summary>
+    public bool Resumes { get; init; }
+
     /// <summary>The packs that were not uploaded, because a damaged one would hide the blobs that replace it.</summary>
     public HashSet<BlobId> DamagedPacks { get; } = [];
 
@@ -66,7 +69,7 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
         foreach (string name in _there.Keys)
         {
             string[] parts = name[prefix.Length..].Split('/');
-            if (parts[0] == kind && BlobId.Parse(parts[^1]) is { } id)
+            if (parts[0] == kind && BlobId.Parse(parts[^1]) is { } id && !(Resumes && File.Exists(repository.PathOf(kind, id))))
             {
                 string path = repository.PathOf(parts[0], id);
                 Directory.CreateDirectory(DurableFile.ParentOf(path));

@@ -185,14 +185,16 @@ internal sealed class ClaimRestore(
 
         if (claim.Node != node && !files.IsShared && await IsRemovedAsync(claim.Node, stopping))
         {
-            if (!files.IsSaved(claim.Volume))
+            if (!files.IsSaved(claim.Volume) && !AllowsEmpty)
             {
-                throw new UpException($"{claim.Node} is removed, and the backup has none of its files", "choose one from before its loss");
+                throw new UpException($"{claim.Node} is removed, and the backup has none of its files",
+                    $"choose one from before its loss; --{EmptyFlag} does without");
             }
 
             await (isDryRun ? Task.CompletedTask : TakeOverAsync(claim, stopping));
             _rewound.Add(claim);
-            return $"{claim.Node} is removed, so its files come from the backup to {node}";
+            return files.IsSaved(claim.Volume) ? $"{claim.Node} is removed, so its files come from the backup to {node}"
+                : $"EMPTY on {node}: {claim.Node} is removed, and the backup has none of its files";
         }
 
         try
@@ -301,7 +303,8 @@ internal sealed class ClaimRestore(
         await held.TakeOverAsync(stopping);
         try
         {
-            await WriteAsync(claim with { Node = node }, stopping);
+            await (files.IsSaved(claim.Volume) ? WriteAsync(claim with { Node = node }, stopping)
+                : files.MakeEmptyAsync(claim with { Node = node }, null, stopping));
         }
         catch
         {

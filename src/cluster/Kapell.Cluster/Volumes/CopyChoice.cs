@@ -46,7 +46,7 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
 
         // A claim without copies must not get files that are older than those of its pod's other claims.
         SavedCopy? rival = best ?? SavedCopy.Best(group.Claims.SelectMany(other => _copies.Of(other.Volume)), until);
-        if (await FindFilesAsync(claim, volume, rival, until, stopping) is { } copy)
+        if (await FindFilesAsync(claim, volume, rival, until, stopping) is { } copy && !IsOutdatedNote(copy))
         {
             return copy;
         }
@@ -59,6 +59,10 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
                     + $"{claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}. "
                     + $"With kapell remove {claim.Node} --move-volumes --abandon-volumes, the claim starts empty");
     }
+
+    /// <summary>A claim that was empty long ago says nothing about today, so only its owner may let it start empty.</summary>
+    private bool IsOutdatedNote(SavedCopy copy) =>
+        copy.IsOnlyNote && time.GetUtcNow() - copy.Time > (2 * BackupSettings.Of(layout).Every) + SkewMax;
 
     /// <summary>Chooses between this server's copies and the folder that the volume's last move has left on its former node.</summary>
     private async Task<SavedCopy?> FindFilesAsync(

@@ -128,7 +128,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
             }
 
             JsonObject changed = volume.ToNode();
-            SetNodes(changed, VolumeHold.OldCopy, [.. VolumeHold.OldCopiesOf(volume).Except([former.Node])]);
+            SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Except([former.Node])]);
             await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);
             return null;
         }, stopping);
@@ -159,13 +159,13 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
 
     private static bool IsPlaced(KubeObject pod) => pod.Spec.Text("nodeName").Length > 0 && !ClaimGroup.HasFinished(pod);
 
-    private static void SetNodes(JsonObject volume, string annotation, string[] nodes)
+    private static void SetOldCopies(JsonObject volume, string[] outdated)
     {
         JsonObject annotations = volume.ObjectOrNew("metadata").ObjectOrNew("annotations");
-        annotations.Remove(annotation);
-        if (nodes.Length > 0)
+        annotations.Remove(VolumeHold.OldCopy);
+        if (outdated.Length > 0)
         {
-            annotations[annotation] = string.Join(',', nodes);
+            annotations[VolumeHold.OldCopy] = string.Join(',', outdated);
         }
     }
 
@@ -228,9 +228,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
 
             JsonObject changed = volume.ToNode();
             changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
-            string? lost = oldCopy == claim.Node && LostNodes.Contains(claim.Node) ? oldCopy : null;
-            SetNodes(changed, VolumeHold.OldCopy, [.. VolumeHold.OldCopiesOf(volume).Append(oldCopy).OfType<string>().Except([node])]);
-            SetNodes(changed, VolumeHold.LostOn, [.. VolumeHold.LostNodesOf(volume).Append(lost).OfType<string>().Except([node])]);
+            SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Append(oldCopy).OfType<string>().Except([node])]);
             if (oldCopy == claim.Node && !LostNodes.Contains(claim.Node) && !InPlace.Contains(claim))
             {
                 changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.MovedFrom] =

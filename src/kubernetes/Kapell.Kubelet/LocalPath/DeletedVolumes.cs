@@ -42,8 +42,11 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>The header by which a kubelet says that it keeps a deleted volume, and a server what it wants.</summary>
     public const string Header = "Kapell-Volume-Deleted";
 
-    /// <summary>Stands for the claim of a folder that a move or a restore has replaced. No undo takes such a folder.</summary>
+    /// <summary>Stands for the claim of a folder that a move has copied. No undo takes such a folder.</summary>
     public const string Replaced = "replaced";
+
+    /// <summary>The same for a folder that a restore has replaced with older files. It is no duplicate, so commands spare it.</summary>
+    public const string Rewound = "rewound";
 
     /// <summary>The folder beside the volumes' one in which a restore or a verification has its temporary files.</summary>
     public const string Scratch = "restore-aside";
@@ -79,7 +82,7 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>Returns the volume's deletion with the wanted claim, or else its last one; null if none will do.</summary>
     public DeletedVolume? Find(string volume, WantedDeletion wanted)
     {
-        List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume && deleted.Claim != Replaced);
+        List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume && deleted.Claim is not (Replaced or Rewound));
         if (wanted.IsExact)
         {
             return all.FindLast(deleted => deleted.Claim == UidOf(wanted.Claim) && VolumeFolder.HasFiles(deleted.Path));
@@ -103,7 +106,7 @@ internal sealed class DeletedVolumes(string volumes)
         try
         {
             long number = (List().LastOrDefault()?.Number ?? 0) + 1;
-            string owner = claim == Replaced ? claim : UidOf(claim);
+            string owner = claim is Replaced or Rewound ? claim : UidOf(claim);
             Directory.CreateDirectory(Folder);
             DurableFile.SyncName(Folder);
             DurableFile.Rename(folder, PathOf(new("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), owner)));

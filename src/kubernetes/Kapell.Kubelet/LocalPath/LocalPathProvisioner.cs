@@ -188,10 +188,10 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
 
         DateTimeOffset until = _queue.Time.GetUtcNow() + DeletedVolumes.UsualKeep;
-        if (VolumeHold.LostNodesOf(current).Contains(_node) && VolumeFolder.HasFiles(Path.Combine(_folder, volume.Name)))
+        if (VolumeFolder.MayBeOnlyPlace(_folder, current, _node))
         {
-            _events.Warning(current, "FormerFilesKept", $"{_node} was lost with this volume, and is back. Its files are in "
-                + $"{VolumeFolder.SetAside(_folder, volume.Name)} until you delete that folder");
+            _events.Warning(current, "FormerFilesKept", $"{_node} had files of this volume that may exist nowhere else. "
+                + $"They are in {VolumeFolder.SetAside(_folder, volume.Name)} until you delete that folder");
         }
         else if (new DeletedVolumes(_folder).TryKeep(volume.Name, DeletedVolumes.Replaced, until))
         {

@@ -1,3 +1,6 @@
+using System.Runtime.Versioning;
+using Kapell.Kubelet.Files;
+using Kapell.Machinery;
 using Kapell.Storage;
 
 namespace Kapell.Kubelet.LocalPath;
@@ -15,10 +18,31 @@ internal static class VolumeFolder
     public const string DiskCheck = ".disk-check";
 
     private const string LostAndFound = "lost+found";
+    private static readonly TimeSpan SkewMax = TimeSpan.FromMinutes(1);
 
     /// <summary>False also for a new file system, which has only an empty <c>lost+found</c>.</summary>
     public static bool HasFiles(string folder) => Directory.Exists(folder) && new DirectoryInfo(folder).EnumerateFileSystemInfos().Any(
         static entry => entry is not DirectoryInfo { Name: LostAndFound, LinkTarget: null } lost || lost.EnumerateFileSystemInfos().Any());
+
+    /// <summary>
+    /// True unless a move has provably copied all files of a volume's folder from this node. The node may have been lost, or the cluster
+    /// restored to before a later move that brought the volume here.
+    /// </summary>
+    [SupportedOSPlatform("linux")]
+    public static bool MayBeOnlyPlace(string volumes, KubeObject volume, string node)
+    {
+        string folder = Path.Combine(volumes, volume.Name);
+        if (!HasFiles(folder))
+        {
+            return false;
+        }
+
+        // A folder that a move has built is newer than any earlier move.
+        using OpenFolder open = OpenFolder.Open(folder);
+        long changed = FileCalls.StatusOf(open.Handle).Changed / FileTime.NanosecondsPerSecond;
+        return VolumeHold.LastMoveOf(volume) is not var (source, moved) || source != node
+            || changed > (moved + SkewMax).ToUnixTimeSeconds();
+    }
 
     /// <returns>The folder's new path, which begins with <see cref="SetAsidePrefix"/>.</returns>
     public static string SetAside(string volumes, string volume)

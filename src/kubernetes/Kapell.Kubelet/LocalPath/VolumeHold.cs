@@ -17,9 +17,6 @@ internal static class VolumeHold
     /// <summary>The annotation of a volume that names the nodes whose folders of it are outdated, with commas between.</summary>
     public const string OldCopy = "kapell.io/old-copy-on";
 
-    /// <summary>Names the nodes that were lost with the volume. Their folders may have files that no copy has.</summary>
-    public const string LostOn = "kapell.io/lost-on";
-
     /// <summary>The annotation of a volume with the node from which its files were last moved, a space, and the time.</summary>
     public const string MovedFrom = "kapell.io/moved-from";
 
@@ -36,9 +33,6 @@ internal static class VolumeHold
     /// <summary>A node that is down stays listed, because it may miss any number of moves.</summary>
     public static string[] OldCopiesOf(KubeObject volume) =>
         volume.Annotations.GetValueOrDefault(OldCopy, "").Split(',', StringSplitOptions.RemoveEmptyEntries);
-
-    public static string[] LostNodesOf(KubeObject volume) =>
-        volume.Annotations.GetValueOrDefault(LostOn, "").Split(',', StringSplitOptions.RemoveEmptyEntries);
 
     /// <returns>Null if the volume has never moved from a living node.</returns>
     public static (string Node, DateTimeOffset Time)? LastMoveOf(KubeObject volume) =>

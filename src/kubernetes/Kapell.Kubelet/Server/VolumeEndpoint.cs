@@ -159,11 +159,13 @@ internal sealed class VolumeEndpoint(string root, string node, KubeClient? clien
             return;
         }
 
-        if (VolumeHold.LostNodesOf(current).Contains(node))
+        bool isOwn = VolumeHold.NodesOf(current).Contains(node);
+        string mark = isOwn ? DeletedVolumes.Rewound : DeletedVolumes.Replaced;
+        if (!isOwn && VolumeFolder.MayBeOnlyPlace(root, current, node))
         {
             VolumeFolder.SetAside(root, volume);
         }
-        else if (!new DeletedVolumes(root).TryKeep(volume, DeletedVolumes.Replaced, time.GetUtcNow() + DeletedVolumes.UsualKeep))
+        else if (!new DeletedVolumes(root).TryKeep(volume, mark, time.GetUtcNow() + DeletedVolumes.UsualKeep))
         {
             throw new IOException("the disk is too full to set the volume's files aside");
         }
