@@ -17,6 +17,7 @@ public sealed class StuckWorkloadTests
         await lab.WithWeightAsync(processes: 1, lab.UpAsync(nodes: 0));
         Shell server = lab.On("server");
         await WorkloadsThatCannotComeBackAreNamedAsync(server);
+        await PodsThatDoNotEndAndAnOperatorsAreNamedAsync(server);
         await PodsThatRunAndDoHarmAreNamedAsync(server);
         await DisksAreCheckedAsync(server);
     }
@@ -59,6 +60,33 @@ public sealed class StuckWorkloadTests
         await server.RunAsync("kubectl delete deployments,statefulsets --all");
     }
 
+    private static async Task PodsThatDoNotEndAndAnOperatorsAreNamedAsync(Shell server)
+    {
+        await server.ApplyAsync(Workload("StatefulSet", "fixed",
+            $"containers: [{{{Sleeper}, volumeMounts: [{{name: v, mountPath: /v}}]}}], volumes: [{{name: v, emptyDir: {{}}}}]"));
+
+        // Any owner that is no built-in workload stands for an operator's object.
+        string owner = await server.RunAsync("kubectl create configmap operator -ojsonpath={.metadata.uid}");
+        await server.ApplyAsync($$"""
+            apiVersion: v1
+            kind: Pod
+            metadata:
+              name: operated
+              ownerReferences: [{apiVersion: v1, kind: ConfigMap, name: operator, uid: {{owner}}, controller: true}]
+            spec: {terminationGracePeriodSeconds: 1, containers: [{ {{Sleeper}}, envFrom: [{secretRef: {name: gone} }] }] }
+            """);
+        await server.UntilAsync("^2$", "kubectl get pod fixed-0 operated | grep -Ec '1/1 +Running'");
+        await server.RunAsync("""
+            set -e
+            cd /var/lib/kapell/kubelet/pods/$(kubectl get pod fixed-0 -ojsonpath={.metadata.uid})/volumes/*empty-dir/v
+            touch file; chattr +i file; echo $PWD/file >/tmp/fixed
+            kubectl delete pod fixed-0 --wait=false; kubectl delete secret gone
+            sleep 6; pkill -KILL -f '^sleep 1d'
+            """);
+        await server.UntilRefusesAsync("(?s)deleted pod fixed-0 does not end.*ConfigMap default/operator is down", "kapell status");
+        await server.RunAsync("chattr -i $(cat /tmp/fixed) && kubectl delete statefulset/fixed configmap/operator pod/operated");
+    }
+
     private static async Task PodsThatRunAndDoHarmAreNamedAsync(Shell server)
     {
         await server.ApplyAsync("""
@@ -72,7 +100,9 @@ public sealed class StuckWorkloadTests
         await server.UntilAsync("kapell backup save && kapell status");
         await server.RunAsync("sleep 2; kubectl delete pvc rows --wait=false && kubectl create ingress site --rule 'site.test/*=site:80'");
         await server.UntilRefusesAsync("hostPort 80 of the pod default/edge-\\S+ takes the traffic of the built-in", "kapell status");
-        await server.RunAsync("kubectl delete ingress site");
+        await server.RunAsync("kubectl expose deployment edge --port 80 --external-ip $(kubectl get pod -ojsonpath={..hostIP})");
+        await server.UntilRefusesAsync("the Service default/edge takes the traffic of the built-in", "kapell status");
+        await server.RunAsync("kubectl delete ingress/site service/edge");
 
         await server.UntilRefusesAsync("the claim default/rows was deleted", "kapell status");
         string status = (await server.TryAsync("kapell status")).Output;
@@ -88,6 +118,8 @@ public sealed class StuckWorkloadTests
     {
         await server.RunAsync("mount -t tmpfs -o ro disk /var/lib/kapell/volumes");
         await server.UntilRefusesAsync("the disk of /var/lib/kapell/volumes takes no writes", "kapell status");
+        await server.RunAsync("cd /var/lib/kapell/volumes; mount -o remount,rw,size=1m . && head -c 1048000 /dev/zero >photos");
+        await server.UntilRefusesAsync("the disk of /var/lib/kapell/volumes is nearly full", "kapell status");
         await server.RunAsync("umount /var/lib/kapell/volumes");
 
         const string Up = "kapell up --data-dir /run/lab/disk/second/kapell " + MachineLab.StartFlags;
@@ -96,7 +128,7 @@ public sealed class StuckWorkloadTests
             kapell down --now; cd /run/lab/disk; mkdir second real; mount --bind real second
             {Up}; kapell down --now --data-dir /run/lab/disk/second/kapell; umount --lazy second
             """);
-        await server.RefusesAsync("second, which had it, is not mounted", Up);
+        await server.RefusesAsync("second, which had the data of .*, is not mounted", Up);
     }
 
     private static string Workload(string kind, string name, string pod, string more = "") =>

@@ -35,7 +35,8 @@ internal sealed partial class VolumesLink(ClusterLayout layout, string folder = 
     {
         if ((folder.Length > 0 || IsOfSetting) && Current is { } linked && !Directory.Exists(linked))
         {
-            throw new FlagException($"--local-volumes-dir: {layout.Volumes} leads to {linked}, which is missing; mount its disk");
+            throw new FlagException($"--local-volumes-dir: {layout.Volumes} leads to {linked}, which is missing; mount its disk. "
+                + "If that disk is lost, create the folder, start again, and run kapell volumes restore for each claim");
         }
 
         if (IsDone)

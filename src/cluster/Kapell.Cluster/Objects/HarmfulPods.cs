@@ -13,13 +13,21 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
 
     public bool UseClaims => _running.Any(static pod => ClaimsOf(pod).Any());
 
-    public bool UseWebPorts => Takers("TCP", 80, 443).Any();
-
     public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
 
+    /// <summary>Also names the Services that take a server's port as an external IP.</summary>
     /// <param name="servers">The nodes on which the built-in ingress serves a site.</param>
-    public IEnumerable<ProblemException> OnIngress(IReadOnlySet<string> servers) => Takers("TCP", 80, 443)
-        .Where(taker => servers.Contains(taker.Pod.Spec.Text("nodeName"))).Select(static taker => Took(taker, "the built-in ingress"));
+    /// <param name="ports">The ports of those sites.</param>
+    public IEnumerable<ProblemException> OnIngress(KubeObject[] servers, int[] ports, IEnumerable<KubeObject> services) =>
+        Takers("TCP", ports).Where(taker => servers.Any(server => server.Name == taker.Pod.Spec.Text("nodeName")))
+            .Select(static taker => Took(taker, "the built-in ingress")).Concat(
+                from service in services
+                where service.Spec.Items("ports").Any(port => port.Text("protocol") == "TCP" && ports.Contains((int)port.Long("port")))
+                from address in service.Spec.Items("externalIPs").Select(static address => address.GetString())
+                where servers.Any(server => server.Status.Items("addresses").Any(own => own.Text("address") == address))
+                select new ProblemException(
+                    VisibleText.Line($"the Service {service.Key} takes the traffic of the built-in ingress at {address}"),
+                    "give that Service another port or external IP, or delete it"));
 
     /// <summary>A claim's deletion waits for its pods, possibly for months. Their successors then get an empty volume.</summary>
     public IEnumerable<ProblemException> OnDeletedClaims(IEnumerable<KubeObject> claims, DateTimeOffset now)
@@ -31,8 +39,9 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
             {
                 yield return new(
                     VisibleText.Line($"the claim {claim.Key} was deleted, and loses its volume as soon as the pod {user.Name} ends"),
-                    VisibleText.Line("scale the pod's workload to 0, which ends the claim. To keep the files, then run kapell restore --at "
-                        + $"{KubeTime.Format(at.AddSeconds(-1))} --only {claim.Namespace}/pvc/{claim.Name} before you scale it up"));
+                    VisibleText.Line("check that kapell backup list has a backup. Scale the pod's workload to 0, which ends the claim. "
+                        + $"To keep the files, then run kapell restore --at {KubeTime.Format(now)} "
+                        + $"--only {claim.Namespace}/pvc/{claim.Name} before you scale it up"));
             }
         }
     }

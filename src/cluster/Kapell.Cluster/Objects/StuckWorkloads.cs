@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -68,11 +69,10 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             }
         }
 
-        if (workload.Kind == "StatefulSet" && Array.Find(workload.Pods, IsHeldByFinalizer) is { } held)
+        bool waitsForEnd = workload.Kind is "StatefulSet" or "DaemonSet" || workload.Object.Spec.Get("strategy").Text("type") == "Recreate";
+        if (waitsForEnd && Array.Find(workload.Pods, IsOverdue) is { } held)
         {
-            return ($"its pod {held.Name} cannot be replaced while it has the finalizer {held.Metadata.Items("finalizers").First()}",
-                "start that finalizer's controller; if it is gone for good: "
-                    + $"kubectl patch pod {held.Name} --namespace {held.Namespace} -p '{{\"metadata\": {{\"finalizers\": null}}}}'");
+            return ExplainEnding(held);
         }
 
         return await FindRefusalAsync(workload, stopping) is { } refusal
@@ -81,8 +81,19 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             : null;
     }
 
-    private bool IsHeldByFinalizer(KubeObject pod) => pod.Metadata.Items("finalizers").Any()
-        && time.GetUtcNow() - TimeOf(pod.Metadata, "deletionTimestamp") >= Grace;
+    private bool IsOverdue(KubeObject pod) => time.GetUtcNow() - TimeOf(pod.Metadata, "deletionTimestamp") >= Grace;
+
+    private static (string Why, string Next) ExplainEnding(KubeObject pod)
+    {
+        string named = $"pod {pod.Name} --namespace {pod.Namespace}", node = pod.Spec.Text("nodeName");
+        return pod.Metadata.Items("finalizers").Any()
+            ? ($"its pod {pod.Name} cannot be replaced while it has the finalizer {pod.Metadata.Items("finalizers").First()}",
+                "start that finalizer's controller; if it is gone for good: "
+                    + $"kubectl patch {named} -p '{{\"metadata\": {{\"finalizers\": null}}}}'")
+            : ($"its deleted pod {pod.Name} does not end on {node}",
+                $"kapell logs kubelet, on {node}, says why; look for a disk that hangs. If the pod cannot write any more: "
+                    + $"kubectl delete {named} --force");
+    }
 
     /// <returns>Null unless the workload's controller has been failing to create a pod for a while, and not from the start.</returns>
     private async Task<string?> FindRefusalAsync(Workload workload, CancellationToken stopping)
@@ -95,7 +106,14 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             return failure.Text("status") == "True" && IsLasting(TimeOf(failure, "lastTransitionTime")) ? failure.Text("message") : null;
         }
 
-        return workload.Kind != "CronJob" && await RefusedWorkloads.FindLastAsync(client, workload.Kind, owner, stopping) is { } last
+        (string kind, KubeObject? creator) = workload.Kind switch
+        {
+            "StatefulSet" or "DaemonSet" => (workload.Kind, owner),
+            "CronJob" when owner.Status.Has("lastSuccessfulTime") => ("Job", await client.FindAsync(Resources.Jobs,
+                new ObjectKey(owner.Namespace, owner.Status.Items("active").First().Text("name")), stopping)),
+            _ => ("", null),
+        };
+        return creator is not null && await RefusedWorkloads.FindLastAsync(client, kind, creator, stopping) is { } last
             && IsLasting(TimeOf(last.Root, "firstTimestamp")) ? last.Root.Text("message") : null;
     }
 

@@ -1,10 +1,12 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>A Deployment, StatefulSet, DaemonSet, CronJob or lone ReplicaSet, with all its pods.</summary>
+/// <summary>A Deployment, StatefulSet, DaemonSet, CronJob or lone ReplicaSet, or an operator's object, with all its pods.</summary>
 internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pods)
 {
     /// <summary>True if no pod serves. A StatefulSet needs half of its pods, because its program may need a quorum.</summary>
@@ -16,8 +18,8 @@ internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pod
             long wanted = Kind switch
             {
                 "DaemonSet" => Object.Status.Long("desiredNumberScheduled"),
-                "CronJob" => Pods.Count(static pod => !ClaimGroup.HasFinished(pod)),
-                _ => Object.Spec.Long("replicas"),
+                "CronJob" => Object.Status.Items("active").Count(),
+                _ => Object.Spec.Long("replicas", Pods.Length),
             };
             return !Object.IsDeleting && wanted > 0 && (Kind == "StatefulSet" ? 2 * ready < wanted : ready == 0);
         }
@@ -41,10 +43,27 @@ internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pod
         [
             .. Of("Deployment", deployments), .. Of("ReplicaSet", sets.Where(set => !parents.ContainsKey(set.Uid))),
             .. Of("StatefulSet", await AllAsync(Resources.StatefulSets)), .. Of("DaemonSet", await AllAsync(Resources.DaemonSets)),
-            .. Of("CronJob", schedules),
+            .. Of("CronJob", schedules), .. podsOf.Select(OfOperator).OfType<Workload>(),
         ];
     }
 
-    private static string OwnerOf(KubeObject child) =>
-        child.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller")).Text("uid");
+    /// <summary>Stands in for an owner of another kind, known only by its pods. Hosted clusters report by themselves.</summary>
+    private static Workload? OfOperator(IEnumerable<KubeObject> pods)
+    {
+        KubeObject[] lasting = [.. pods.Where(static pod => pod.Spec.Text("restartPolicy") == "Always")];
+        JsonElement owner = lasting.Length > 0 ? ControllerOf(lasting[0]) : default;
+        if (lasting.Length == 0 || !owner.Has("uid") || owner.Text("kind") == "Node"
+            || owner.Text("apiVersion").Split('/')[0] is "apps" or "batch" or "kapell.io")
+        {
+            return null;
+        }
+
+        JsonObject name = new() { ["name"] = owner.Text("name"), ["namespace"] = lasting[0].Namespace };
+        return new Workload(owner.Text("kind"), KubeObject.From(new JsonObject { ["metadata"] = name }), lasting);
+    }
+
+    private static JsonElement ControllerOf(KubeObject child) =>
+        child.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller"));
+
+    private static string OwnerOf(KubeObject child) => ControllerOf(child).Text("uid");
 }

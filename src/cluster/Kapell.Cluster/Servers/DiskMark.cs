@@ -7,7 +7,7 @@ namespace Kapell.Cluster.Servers;
 
 /// <summary>
 /// A file outside the data folder that names the mount point of that folder's disk. Without it, a server whose disk is late at a boot would
-/// create a new, empty cluster.
+/// create a new, empty cluster, or run on an old copy below the mount point.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class DiskMark(ClusterLayout layout)
@@ -16,13 +16,13 @@ internal sealed class DiskMark(ClusterLayout layout)
 
     private readonly string _file = Path.Combine(Folder, layout.Id);
 
-    /// <exception cref="UpException">There is no store, and the disk that had it is not mounted.</exception>
+    /// <exception cref="UpException">The disk that had the store is not mounted.</exception>
     public void Check()
     {
-        if (!Directory.Exists(layout.Etcd) && Read() is { Length: > 0 } point && !MountTable.IsMountPoint(point))
+        if (Read() is { Length: > 0 } point && !MountTable.IsMountPoint(point))
         {
-            throw new UpException($"{layout.DataDir} has no cluster, and {point}, which had it, is not mounted",
-                $"mount that disk. For a new, empty cluster instead, rm {_file}");
+            throw new UpException($"{point}, which had the data of {layout.DataDir}, is not mounted",
+                $"mount that disk. If it is lost, or if you have moved the data, rm {_file}, and run the same command again");
         }
     }
 

@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Node;
+using Kapell.Kubelet.Usage;
 using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
@@ -26,15 +27,23 @@ internal static class MachineFaults
             throw new UpException("nft is missing, so Services cannot follow their pods", "install the package nftables again");
         }
 
-        // The kubelet checks the disk of its own folder.
-        string[] elsewhere = [.. ((string[])[Path.Combine(layout.Containerd, "root"), layout.Volumes])
-            .Where(folder => Directory.Exists(folder) && MountTable.DeviceOf(folder) != MountTable.DeviceOf(layout.Kubelet))];
-        foreach (string folder in elsewhere)
+        // The kubelet checks the disk of its own folder, and the room for images.
+        bool IsElsewhere(string folder) => MountTable.DeviceOf(folder) != MountTable.DeviceOf(layout.Kubelet);
+        foreach (string folder in ((string[])[Path.Combine(layout.Containerd, "root"), layout.Volumes]).Where(IsElsewhere))
         {
             if (NodeDisk.FindFault(Path.Combine(folder, VolumeFolder.DiskCheck)) is not null)
             {
                 throw new UpException($"the disk of {folder} takes no writes", "check its file system, and reboot the machine");
             }
         }
+
+        if (IsElsewhere(layout.Volumes) && FileSystemUsage.Of(layout.Volumes) is { } disk && IsNearlyFull(disk))
+        {
+            throw new UpException($"the disk of {layout.Volumes} is nearly full, in bytes or in files",
+                "make room there. kapell volumes, on a server, shows each claim's use, and moves claims to other nodes");
+        }
     }
+
+    private static bool IsNearlyFull(FileSystemUsage disk) =>
+        disk.AvailableBytes < Math.Min(disk.CapacityBytes / 20, 1L << 30) || disk.InodesFree < disk.Inodes / 100;
 }

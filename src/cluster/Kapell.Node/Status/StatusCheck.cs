@@ -304,12 +304,16 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         JsonObject[] claims = pods.UseClaims ? await ListAsync(api, "/api/v1/persistentvolumeclaims") ?? [] : [];
         Add("claim", pods.OnDeletedClaims(claims.Select(KubeObject.From), time.GetUtcNow()).Select(ProblemException.Show), healthy: false);
         Add("tunnel", runs("routes") && runs("cni") && nodes.Length > 1 ? pods.OnTunnel().Select(ProblemException.Show) : [], false);
-        if (runs("ingress") && pods.UseWebPorts && await ListAsync(api, "/apis/networking.k8s.io/v1/ingresses") is { } sites
-            && Array.Exists(sites, static site => site["spec"].Text("ingressClassName") == "kapell"))
+        string[] classes = ["kapell", .. (Setting("ingress-class") ?? "").Split(',').Select(static entry => entry.Split('=')[0].Trim())];
+        KubeObject[] sites = [.. ((runs("ingress") ? await ListAsync(api, "/apis/networking.k8s.io/v1/ingresses") : null) ?? [])
+            .Select(KubeObject.From).Where(site => site.Spec.Text("ingressClassName") is [_, ..] name && classes.Contains(name))];
+        if (sites.Length > 0)
         {
-            HashSet<string> servers = [ready.NodeName, .. nodes.Select(KubeObject.From)
-                .Where(static node => node.Labels.ContainsKey("node-role.kubernetes.io/control-plane")).Select(static node => node.Name)];
-            Add("traffic", pods.OnIngress(servers).Select(ProblemException.Show), healthy: false);
+            KubeObject[] servers = [.. nodes.Select(KubeObject.From)
+                .Where(node => node.Name == ready.NodeName || node.Labels.ContainsKey("node-role.kubernetes.io/control-plane"))];
+            int[] ports = sites.Any(static site => site.Spec.Items("tls").Any()) ? [80, 443] : [80];
+            IEnumerable<KubeObject> services = (await ListAsync(api, "/api/v1/services") ?? []).Select(KubeObject.From);
+            Add("traffic", pods.OnIngress(servers, ports, services).Select(ProblemException.Show), healthy: false);
         }
     }
 
