@@ -100,7 +100,8 @@ public sealed class StuckWorkloadTests
         await server.UntilAsync("kapell backup save && kapell status");
         await server.RunAsync("sleep 2; kubectl delete pvc rows --wait=false && kubectl create ingress site --rule 'site.test/*=site:80'");
         await server.UntilRefusesAsync("hostPort 80 of the pod default/edge-\\S+ takes the traffic of the built-in", "kapell status");
-        await server.RunAsync("kubectl expose deployment edge --port 80 --external-ip $(kubectl get pod -ojsonpath={..hostIP})");
+        string address = await server.RunAsync("kubectl get pod -l app=edge -ojsonpath={.items[0].status.hostIP}");
+        await server.RunAsync($"kubectl expose deployment edge --port 80 --external-ip {address}");
         await server.UntilRefusesAsync("the Service default/edge takes the traffic of the built-in", "kapell status");
         await server.RunAsync("kubectl delete ingress/site service/edge");
 
@@ -120,7 +121,7 @@ public sealed class StuckWorkloadTests
         await server.UntilRefusesAsync("the disk of /var/lib/kapell/volumes takes no writes", "kapell status");
         await server.RunAsync("cd /var/lib/kapell/volumes; mount -o remount,rw,size=1m . && head -c 1048000 /dev/zero >photos");
         await server.UntilRefusesAsync("the disk of /var/lib/kapell/volumes is nearly full", "kapell status");
-        await server.RunAsync("umount /var/lib/kapell/volumes");
+        await server.RunAsync("umount --lazy /var/lib/kapell/volumes");
 
         const string Up = "kapell up --data-dir /run/lab/disk/second/kapell " + MachineLab.StartFlags;
         await server.RunAsync($"""
