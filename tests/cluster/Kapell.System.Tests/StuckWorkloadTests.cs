@@ -65,7 +65,7 @@ public sealed class StuckWorkloadTests
         await server.ApplyAsync(Workload("StatefulSet", "fixed",
             $"containers: [{{{Sleeper}, volumeMounts: [{{name: v, mountPath: /v}}]}}], volumes: [{{name: v, emptyDir: {{}}}}]"));
 
-        // Any owner that is no built-in workload stands for an operator's object.
+        // Any owner that is not a built-in workload stands for an operator's object.
         string owner = await server.RunAsync("kubectl create configmap operator -ojsonpath={.metadata.uid}");
         await server.ApplyAsync($$"""
             apiVersion: v1

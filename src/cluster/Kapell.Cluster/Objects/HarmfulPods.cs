@@ -15,7 +15,7 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
 
     public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
 
-    /// <summary>Also names the Services that take a server's port as an external IP.</summary>
+    /// <summary>Finds the pods' host ports and the Services' external IPs that take a port of the built-in ingress.</summary>
     /// <param name="servers">The nodes on which the built-in ingress serves a site.</param>
     /// <param name="ports">The ports of those sites.</param>
     public IEnumerable<ProblemException> OnIngress(KubeObject[] servers, int[] ports, IEnumerable<KubeObject> services) =>

@@ -9,7 +9,7 @@ namespace Kapell.Cluster.Objects;
 
 /// <summary>
 /// Finds the workloads that have run, and are down because their pods cannot be created or started, whatever the cause. A new workload that
-/// has never run, and a program that fails by itself, are no faults of the cluster.
+/// has never run, and a program that fails by itself, are not faults of the cluster.
 /// </summary>
 /// <param name="reset">Gives the command that empties a node's containerd.</param>
 internal sealed class StuckWorkloads(KubeClient client, Func<string, string> reset, TimeProvider time)

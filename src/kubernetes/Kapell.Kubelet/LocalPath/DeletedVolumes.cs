@@ -45,7 +45,7 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>Stands for the claim of a folder that a move has copied. No undo takes such a folder.</summary>
     public const string Replaced = "replaced";
 
-    /// <summary>The same for a folder that a restore has replaced with older files. It is no duplicate, so commands spare it.</summary>
+    /// <summary>Stands for the claim of a folder that a restore has replaced. Commands ask before they cause its erasure.</summary>
     public const string Rewound = "rewound";
 
     /// <summary>The folder beside the volumes' one in which a restore or a verification has its temporary files.</summary>
