@@ -100,28 +100,17 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
 
     private static GrpcChannel Open(ProviderSettings settings, Action<SocketsHttpHandler>? adjust)
     {
-        if (settings.Certificate is not null)
+        if (settings.Certificate is null && settings.Address.StartsWith(ProviderSettings.UnixScheme, StringComparison.Ordinal))
         {
-            Uri server = new("https://" + settings.Address);
-            HttpMessageHandler encrypted = KubeClient.OpenTransport(
-                new RestConfig { Server = server, Authorities = settings.Authorities, ClientCertificate = settings.Certificate });
-            adjust?.Invoke((SocketsHttpHandler)encrypted);
-            return GrpcChannel.ForAddress(server, new GrpcChannelOptions { HttpHandler = encrypted, DisposeHttpClient = true });
+            SocketsHttpHandler local = LocalSocket.Open(settings.Address[ProviderSettings.UnixScheme.Length..]);
+            return GrpcChannel.ForAddress("http://localhost", new GrpcChannelOptions { HttpHandler = local, DisposeHttpClient = true });
         }
 
-        if (!settings.Address.StartsWith(ProviderSettings.UnixScheme, StringComparison.Ordinal))
-        {
-            SocketsHttpHandler plain = new() { UseProxy = false };
-            adjust?.Invoke(plain);
-            return GrpcChannel.ForAddress("http://" + settings.Address, new GrpcChannelOptions
-            {
-                HttpHandler = plain, DisposeHttpClient = true,
-                Credentials = ChannelCredentials.Insecure,
-            });
-        }
-
-        SocketsHttpHandler local = LocalSocket.Open(settings.Address[ProviderSettings.UnixScheme.Length..]);
-        return GrpcChannel.ForAddress("http://localhost",
-            new GrpcChannelOptions { HttpHandler = local, DisposeHttpClient = true, Credentials = ChannelCredentials.Insecure });
+        // This handler opens its own connections. Otherwise gRPC's load balancer would, which can hang after a broken one.
+        Uri server = new((settings.Certificate is null ? "http://" : "https://") + settings.Address);
+        HttpMessageHandler handler = KubeClient.OpenTransport(
+            new RestConfig { Server = server, Authorities = settings.Authorities, ClientCertificate = settings.Certificate });
+        adjust?.Invoke((SocketsHttpHandler)handler);
+        return GrpcChannel.ForAddress(server, new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
     }
 }
