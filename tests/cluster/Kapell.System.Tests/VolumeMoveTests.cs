@@ -87,6 +87,14 @@ public sealed class VolumeMoveTests
         string folder = (await lab.On("node1").RunAsync("cd /var/lib/kapell/volumes/pvc-* && pwd && rm -r $PWD")).Trim();
         await lab.On("node2").RunAsync($"mkdir -p {folder} && echo kept >{folder}/file");
         await server.RefusesAsync("move default/left node2 takes the folder that is there", "kapell volumes move default/left server");
+
+        // The same after a restore to the middle of a move, which status offers to call off.
+        await server.RunAsync("""
+            kubectl patch $(kubectl get pv -oname) --type json -p '[{"op": "add",
+              "path": "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/-",
+              "value": {"key": "kapell.io/held-by", "operator": "In", "values": ["ended"]}}]'
+            """);
+        await server.RefusesAsync("move default/left node2 takes the folder that is there", "kapell volumes move default/left node1");
         await server.UntilAsync("kapell volumes move default/left node2 --yes");
         await server.RunAsync("kapell backup save /tmp/left.backup --backup-volumes");
 

@@ -96,6 +96,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         Dictionary<LocalClaim, SavedCopy> copies = [];
         if (target is not null && group.Claims.All(claim => claim.Node == target))
         {
+            await RefuseMissingFoldersAsync(group.Claims.Where(claim => VolumeHold.Of(volumes[claim]) is not null), stopping);
             return new VolumeMove(group, target, copies);
         }
 
@@ -199,6 +200,19 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         return held.AwaitPodsAsync;
+    }
+
+    /// <summary>A cluster that was restored to the middle of a move must not call it off, because the files may have left since.</summary>
+    private async Task RefuseMissingFoldersAsync(IEnumerable<LocalClaim> held, CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in held)
+        {
+            bool answers = (await _lost.AskAsync(claim.Node, stopping)).Disk is not null;
+            if (answers && await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
+            {
+                await RequireFolderOnAsync(claim.Node, claim, stopping);
+            }
+        }
     }
 
     /// <summary>A cluster that was restored to before a move looks for the volume on its former node.</summary>
