@@ -28,7 +28,7 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            return new(address, VisibleText.Line(e.GetBaseException().Message));
+            return new(address, VisibleText.Line(e.GetBaseException().Message.Split('\n')[0]));
         }
     }
 

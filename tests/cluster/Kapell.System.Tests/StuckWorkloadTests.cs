@@ -19,6 +19,7 @@ public sealed class StuckWorkloadTests
         await WorkloadsThatCannotComeBackAreNamedAsync(server);
         await PodsThatDoNotEndAndAnOperatorsAreNamedAsync(server);
         await PodsThatRunAndDoHarmAreNamedAsync(server);
+        await ABrokenNftIsNamedAsync(server);
         await DisksAreCheckedAsync(server);
     }
 
@@ -113,6 +114,14 @@ public sealed class StuckWorkloadTests
         await server.RunAsync("kubectl scale deployment/edge --replicas 1");
         await server.UntilAsync("kubectl exec deployment/edge -- ls /v/kept");
         await server.RunAsync("kubectl delete deployment/edge");
+    }
+
+    private static async Task ABrokenNftIsNamedAsync(Shell server)
+    {
+        await server.RunAsync("mount --bind /bin/false $(command -v nft) && kubectl create service clusterip late --tcp 80");
+        await server.UntilRefusesAsync("Services do not follow their pods, because nft fails", "kapell status");
+        await server.RunAsync("umount --lazy $(command -v nft)");
+        await server.UntilAsync("kapell status");
     }
 
     private static async Task DisksAreCheckedAsync(Shell server)

@@ -48,6 +48,11 @@ internal sealed class KeptFlags(ClusterLayout layout)
             : [.. root.Items("inForce").Select(static s => new SettingValue(s.Text("name"), s.Text("value"), s.Text("from")))];
     }
 
+    /// <returns>The value of one of <see cref="ReadInForce"/>; null if it is not set.</returns>
+    public string? Setting(string name) => ReadInForce().FirstOrDefault(setting => setting.Name == name)?.Text;
+
+    public bool IsOn(string name) => Setting(name) is ['1' or 't' or 'T', ..];
+
     public void Write(IReadOnlyDictionary<string, string> flags, IReadOnlyList<SettingValue>? inForce = null)
     {
         JsonObject all = new() { ["flags"] = new JsonObject(flags.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value))) };

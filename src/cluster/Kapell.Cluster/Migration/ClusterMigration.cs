@@ -184,7 +184,7 @@ internal sealed class ClusterMigration(
         MigrationPlan plan = new(all, _record.Skipped, _record.InPlace);
         if (!options.DropsGuards && _record.Stage <= MigrationStage.Saved)
         {
-            string classes = new KeptFlags(layout).ReadInForce().FirstOrDefault(static s => s.Name == "ingress-class")?.Text ?? "";
+            string classes = new KeptFlags(layout).Setting("ingress-class") ?? "";
             plan.Obstacles.AddRange(plan.LostGuards(classes.Split(',', StringSplitOptions.RemoveEmptyEntries))
                 .Select(static guard => guard + ". Then add --drop-ingress-guards"));
         }

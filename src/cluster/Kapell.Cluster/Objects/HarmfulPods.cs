@@ -1,6 +1,8 @@
+using System.Text.Json;
 using Kapell.Base;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
+using Kapell.Traffic.Gateways;
 
 namespace Kapell.Cluster.Objects;
 
@@ -12,6 +14,20 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
     private readonly KubeObject[] _running = [.. pods.Where(static pod => pod.Status.Text("phase") == "Running" && !pod.IsDeleting)];
 
     public bool UseClaims => _running.Any(static pod => ClaimsOf(pod).Any());
+
+    /// <summary>Lists the ports on which the built-in ingress serves an Ingress of one of its classes, or a Gateway.</summary>
+    public static int[] PortsOfSites(string[] classes, IEnumerable<KubeObject> ingresses, IEnumerable<KubeObject> gateways)
+    {
+        IEnumerable<int> ofIngresses = ingresses.Where(site => site.Spec.Text("ingressClassName") is [_, ..] name && classes.Contains(name))
+            .SelectMany(static site => site.Spec.Items("tls").Any() ? (int[])[80, 443] : [80]);
+        IEnumerable<int> ofGateways =
+            from gateway in gateways
+            where gateway.Condition("Programmed").Text("message").StartsWith(GatewayPlan.Controller, StringComparison.Ordinal)
+            from listener in gateway.Spec.Items("listeners")
+            where gateway.Status.Items("listeners").Any(shown => shown.Text("name") == listener.Text("name") && IsProgrammed(shown))
+            select (int)listener.Long("port");
+        return [.. ofIngresses.Union(ofGateways)];
+    }
 
     public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
 
@@ -45,6 +61,9 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
             }
         }
     }
+
+    private static bool IsProgrammed(JsonElement listener) =>
+        listener.Items("conditions").Any(static condition => (condition.Text("type"), condition.Text("status")) is ("Programmed", "True"));
 
     private static IEnumerable<string> ClaimsOf(KubeObject pod) => pod.Spec.Items("volumes")
         .Where(static volume => volume.Has("persistentVolumeClaim")).Select(static v => v.Get("persistentVolumeClaim").Text("claimName"));

@@ -9,7 +9,7 @@ namespace Kapell.Cluster.Objects;
 /// <summary>A Deployment, StatefulSet, DaemonSet, CronJob or lone ReplicaSet, or an operator's object, with all its pods.</summary>
 internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pods)
 {
-    /// <summary>True if no pod serves. A StatefulSet needs half of its pods, because its program may need a quorum.</summary>
+    /// <summary>True if no pod serves. A StatefulSet needs more than half of its pods, because its program may need a quorum.</summary>
     public bool IsDown
     {
         get
@@ -21,7 +21,7 @@ internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pod
                 "CronJob" => Object.Status.Items("active").Count(),
                 _ => Object.Spec.Long("replicas", Pods.Length),
             };
-            return !Object.IsDeleting && wanted > 0 && (Kind == "StatefulSet" ? 2 * ready < wanted : ready == 0);
+            return !Object.IsDeleting && wanted > 0 && (Kind == "StatefulSet" ? 2 * ready <= wanted : ready == 0);
         }
     }
 

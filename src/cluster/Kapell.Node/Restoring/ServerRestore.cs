@@ -41,7 +41,7 @@ internal sealed record RestoreOptions(
             return this;
         }
 
-        string? former = kept.ReadInForce().FirstOrDefault(static s => s.Name == "node-name")?.Text ?? NodeKubeconfig.NodeName(layout);
+        string? former = kept.Setting("node-name") ?? NodeKubeconfig.NodeName(layout);
         return this with { IsInPlace = true, NodeName = isNodeNamed ? NodeName : former ?? NodeName };
     }
 }

@@ -1,6 +1,9 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
+using Kapell.Base;
 using Kapell.Cluster;
+using Kapell.Machinery;
 
 namespace Kapell.Node.Status;
 
@@ -39,6 +42,40 @@ internal sealed class StatusReport
 
     [JsonIgnore]
     public bool IsHealthy => Items.TrueForAll(static item => item.Healthy);
+
+    public void Add(string part, string text, bool healthy = true) => Items.Add(new(part, text, healthy));
+
+    public void Add(string part, IEnumerable<string> texts, bool healthy = true) =>
+        Items.AddRange(texts.Select(text => new StatusItem(part, text, healthy)));
+
+    /// <summary>Appends a line to the last finding.</summary>
+    public void Continue(string line) => Items[^1] = Items[^1] with { Text = $"{Items[^1].Text}\n{line}" };
+
+    public NodeStatus AddNode(JsonObject node)
+    {
+        JsonObject[] conditions = [.. (node["status"]?["conditions"]?.AsArray() ?? []).OfType<JsonObject>()];
+        string[] holding = [.. conditions.Where(static c => c.Text("status") == "True").Select(static c => c.Text("type"))];
+        string[] pressures = [.. holding.Where(static type => type.EndsWith("Pressure", StringComparison.Ordinal))];
+        NodeStatus status = new($"{node["metadata"]?["name"]}", holding.Contains("Ready"), pressures);
+        string room = pressures.Length > 0 ? $", and takes no more pods: {string.Join(", ", pressures)}" : "";
+        string why = $"{Array.Find(conditions, static c => c.Text("type") == "Ready")?["message"]}";
+        Add("node", VisibleText.Line($"{status.Name} {(status.Ready ? "Ready" + room : "not Ready: " + why)}"), status is (_, true, []));
+        if (Array.Exists(conditions, static c => (c.Text("type"), c.Text("status")) is ("Ready", "Unknown")))
+        {
+            Continue($"  next: start that machine again; if it is lost for good, kapell remove {VisibleText.Line(status.Name)}");
+        }
+        else if (pressures.Contains("DiskPressure"))
+        {
+            Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote. "
+                + "It takes pods again five minutes later");
+        }
+        else if (pressures.Contains("MemoryPressure"))
+        {
+            Continue("  next: give its pods memory limits; kubectl top pods -A shows their use. It takes pods again five minutes later");
+        }
+
+        return status;
+    }
 
     public string ToJson() => JsonSerializer.Serialize(this, StatusJson.Default.StatusReport);
 }

@@ -6,6 +6,7 @@ using Kapell.Client.Queues;
 using Kapell.Core.Services;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Policies;
@@ -138,12 +139,26 @@ internal sealed class PolicyController : IReconciler<string>
 
         if (script != _written || isDamaged)
         {
-            await _ruleset.ApplyAsync(script, cancellation);
+            await ApplyAsync(script, cancellation);
             _written = script;
             _check.Written([.. _families.Where((_, i) => scripts[i].Contains('{')).Select(f => (f.Table, _table))]);
         }
 
+        HungCalls.Clear(_table);
         return _check.Tables.Count > 0 ? ReconcileResult.After(TableCheck.Every) : ReconcileResult.Done;
+    }
+
+    private async Task ApplyAsync(string script, CancellationToken cancellation)
+    {
+        try
+        {
+            await _ruleset.ApplyAsync(script, cancellation);
+        }
+        catch (RulesetException e)
+        {
+            HungCalls.Report(_table, $"changes of network policies are not enforced, because nft fails: {e.Message}");
+            throw;
+        }
     }
 
     private void WarnOfOpenDns(IEnumerable<KubeObject> policies)

@@ -5,6 +5,7 @@ using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Proxy;
@@ -223,6 +224,11 @@ internal sealed class ServiceProxy
         }
         catch (RulesetException e)
         {
+            if (anew)
+            {
+                HungCalls.Report(_options.Table, $"Services do not follow their pods, because nft fails: {e.Message}");
+            }
+
             TimeSpan wait = _backoff.Next();
             Log.RulesFailed(_log, wait.TotalSeconds, e.Message);
             await _time.DelayAsync(wait, stopping);
@@ -230,6 +236,7 @@ internal sealed class ServiceProxy
         }
 
         _check.Written([.. _script.Families.Select(f => (f.Table, _options.Table))]);
+        HungCalls.Clear(_options.Table);
         _backoff.Reset();
         WrittenAt = Now;
         ProxyMeters.Written(_time.GetElapsedTime(began), WrittenAt);

@@ -200,7 +200,6 @@ public sealed class UnattendedTests
     public void Workloads_wait_for_a_person_if_a_replacement_could_lose_data()
     {
         const string Deleting = "deletionTimestamp: '2026-01-01T00:00:00Z'";
-        static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
         static KubeObject Node(string name, string ready) =>
             Parse($"{{metadata: {{name: {name}}}, status: {{conditions: [{{type: Ready, status: '{ready}'}}]}}}}");
         static KubeObject Pod(string owner, string name, string metadata, string spec, string status = "") => Parse(
@@ -247,6 +246,38 @@ public sealed class UnattendedTests
         Assert.Equal("kapell volumes move shop/log dead",
             Assert.Single(new WaitingWorkloads([Node("dead", "True"), Node("well", "True")], [volume, apart]).Among([both])).NextStep);
     }
+
+    [Fact]
+    public void The_ports_of_sites_are_those_of_the_own_classes_and_of_served_listeners()
+    {
+        static KubeObject Gateway(string writer, int port, string programmed) => Parse($$"""
+            {spec: {listeners: [{name: a, port: {{port}} }]},
+             status: {conditions: [{type: Programmed, status: 'True', message: '{{writer}}: the Gateway is served'}],
+               listeners: [{name: a, conditions: [{type: Programmed, status: '{{programmed}}'}]}]} }
+            """);
+        KubeObject[] ingresses = [Parse("{spec: {ingressClassName: nginx}}"), Parse("{spec: {ingressClassName: other, tls: [{}]}}")];
+        KubeObject[] gateways =
+            [Gateway("kapell.io/gateway", 8080, "True"), Gateway("kapell.io/gateway", 22, "False"), Gateway("other.test/gw", 81, "True")];
+
+        Assert.Equal([80, 8080], HarmfulPods.PortsOfSites(["kapell", "nginx"], ingresses, gateways));
+        Assert.Equal([80, 443], HarmfulPods.PortsOfSites(["other"], ingresses, []));
+    }
+
+    [Theory]
+    [InlineData("StatefulSet", "spec: {replicas: 2}", 1, true)]
+    [InlineData("StatefulSet", "spec: {replicas: 3}", 2, false)]
+    [InlineData("StatefulSet", "spec: {replicas: 0}", 0, false)]
+    [InlineData("Deployment", "spec: {replicas: 3}", 1, false)]
+    [InlineData("CronJob", "status: {active: [{name: nightly-1}]}", 0, true)]
+    [InlineData("CronJob", "status: {}", 0, false)]
+    public void A_workload_is_down_without_a_pod_or_without_a_majority(string kind, string fields, int ready, bool isDown)
+    {
+        KubeObject[] pods = [.. Enumerable.Repeat(Parse("{status: {conditions: [{type: Ready, status: 'True'}]}}"), ready)];
+
+        Assert.Equal(isDown, new Workload(kind, Parse($"{{{fields}}}"), pods).IsDown);
+    }
+
+    private static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
 
     private static async Task<ProblemException> FindOneAsync(string objects)
     {
