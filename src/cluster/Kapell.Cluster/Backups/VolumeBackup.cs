@@ -152,7 +152,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
             (VolumeContent content, string[] companions) = found ?? (await FetchFromOlderAsync(claim, nodes, stopping), []);
             if (content == VolumeContent.Missing)
             {
-                return Missing;
+                return await IsDeletedAsync(claim, stopping) ? null : Missing;
             }
 
             LocalClaim[] whole = found is null ? [claim] : await GroupOfAsync(claim, companions, nodes, stopping);

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Kapell.Base;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
+using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Gateways;
 
 namespace Kapell.Cluster.Objects;
@@ -18,7 +19,7 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
     /// <summary>Lists the ports on which the built-in ingress serves an Ingress of one of its classes, or a Gateway.</summary>
     public static int[] PortsOfSites(string[] classes, IEnumerable<KubeObject> ingresses, IEnumerable<KubeObject> gateways)
     {
-        IEnumerable<int> ofIngresses = ingresses.Where(site => site.Spec.Text("ingressClassName") is [_, ..] name && classes.Contains(name))
+        IEnumerable<int> ofIngresses = ingresses.Where(site => IngressClasses.NameOf(site) is [_, ..] name && classes.Contains(name))
             .SelectMany(static site => site.Spec.Items("tls").Any() ? (int[])[80, 443] : [80]);
         IEnumerable<int> ofGateways =
             from gateway in gateways
@@ -28,6 +29,14 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
             select (int)listener.Long("port");
         return [.. ofIngresses.Union(ofGateways)];
     }
+
+    /// <summary>Says how to undo a claim's deletion. Without Retain, a disk that is short of room erases the files at once.</summary>
+    /// <param name="moment">A time at which the claim still exists.</param>
+    public static string StepsToKeep(KubeObject claim, string moment) =>
+        $"to keep the files, first run kubectl patch pv {claim.Spec.Text("volumeName")} "
+        + """-p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}' and check that kapell backup list has a backup. """
+        + $"Scale the pod's workload to 0, which ends the claim. Then run kapell restore --at {moment} "
+        + $"--only {claim.Namespace}/pvc/{claim.Name} before you scale it up";
 
     public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
 
@@ -55,9 +64,7 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
             {
                 yield return new(
                     VisibleText.Line($"the claim {claim.Key} was deleted, and loses its volume as soon as the pod {user.Name} ends"),
-                    VisibleText.Line("check that kapell backup list has a backup. Scale the pod's workload to 0, which ends the claim. "
-                        + $"To keep the files, then run kapell restore --at {KubeTime.Format(now)} "
-                        + $"--only {claim.Namespace}/pvc/{claim.Name} before you scale it up"));
+                    VisibleText.Line(StepsToKeep(claim, KubeTime.Format(now))));
             }
         }
     }

@@ -51,11 +51,11 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     {
         foreach (LocalClaim claim in claims)
         {
-            if (await client.FindAsync(Resources.PersistentVolumeClaims, ClaimGroup.KeyOf(claim.Name), stopping) is { IsDeleting: true })
+            KubeObject? stored = await client.FindAsync(Resources.PersistentVolumeClaims, ClaimGroup.KeyOf(claim.Name), stopping);
+            if (stored is { IsDeleting: true })
             {
                 throw new UpException($"the claim {claim.Name} is being deleted, and would end as soon as its pod stops",
-                    "to keep its files, scale its workload to 0, and undo the deletion: kapell restore --at TIME --only "
-                        + $"{claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}, with a time before it");
+                    HarmfulPods.StepsToKeep(stored, "TIME") + ". TIME is any moment before the scaling");
             }
         }
     }

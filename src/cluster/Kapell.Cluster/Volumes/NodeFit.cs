@@ -15,6 +15,13 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
     private readonly KubeObject[] _others =
         [.. all.Where(static pod => !ClaimGroup.HasFinished(pod)).ExceptBy(moving.Select(static pod => pod.Uid), static pod => pod.Uid)];
 
+    /// <summary>The node that is being removed, whose pods will run elsewhere.</summary>
+    public string? Leaving { get; init; }
+
+    /// <summary>True if a pod on a node must run beside one of the moving pods.</summary>
+    public bool IsAwaitedOn(string node) => _others.Where(other => other.Spec.Text("nodeName") == node).Any(other =>
+        other.Spec.Get("affinity", "podAffinity").Items(Required).Any(term => Selected(term, other, moving).Any()));
+
     /// <returns>Null if they could.</returns>
     public string? WhyNot(KubeObject node)
     {
@@ -29,6 +36,12 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
         }
 
         return moving.Select(pod => WhyNot(pod, node)).FirstOrDefault(static why => why is not null) ?? Lack(node);
+    }
+
+    private static IEnumerable<KubeObject> Selected(JsonElement term, KubeObject pod, IEnumerable<KubeObject> among)
+    {
+        LabelSelector selector = term.Has("labelSelector") ? LabelSelector.FromJson(term.Get("labelSelector")) : LabelSelector.Nothing;
+        return among.Where(other => other.Namespace == pod.Namespace && selector.Matches(other.Labels));
     }
 
     private string? WhyNot(KubeObject pod, KubeObject node)
@@ -49,17 +62,28 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
             }
         }
 
-        return pod.Spec.Get("affinity", "podAntiAffinity").Items(Required).SelectMany(term => Repelling(term, pod, node))
+        foreach (JsonElement term in pod.Spec.Get("affinity", "podAffinity").Items(Required))
+        {
+            // A companion that has no living node may follow later.
+            IEnumerable<KubeObject> settled =
+                _others.Where(other => nodes.Any(n => n.Name == other.Spec.Text("nodeName") && n.Name != Leaving && n.IsReady()));
+            if (Selected(term, pod, settled).FirstOrDefault() is { } companion && !Selected(term, pod, moving).Any()
+                && !Near(term, pod, node).Any())
+            {
+                return $"the pod {pod.Name} must run beside {companion.Name}, so move that first";
+            }
+        }
+
+        return pod.Spec.Get("affinity", "podAntiAffinity").Items(Required).SelectMany(term => Near(term, pod, node))
             .Select(other => $"the pod {pod.Name} must not run beside {other.Name}").FirstOrDefault();
     }
 
-    private IEnumerable<KubeObject> Repelling(JsonElement term, KubeObject pod, KubeObject node)
+    private IEnumerable<KubeObject> Near(JsonElement term, KubeObject pod, KubeObject node)
     {
         string key = term.Text("topologyKey");
         string? domain = node.Labels.GetValueOrDefault(key);
         HashSet<string> near = [.. nodes.Where(n => domain is not null && n.Labels.GetValueOrDefault(key) == domain).Select(n => n.Name)];
-        LabelSelector selector = term.Has("labelSelector") ? LabelSelector.FromJson(term.Get("labelSelector")) : LabelSelector.Nothing;
-        return _others.Where(o => o.Namespace == pod.Namespace && near.Contains(o.Spec.Text("nodeName")) && selector.Matches(o.Labels));
+        return Selected(term, pod, _others.Where(other => near.Contains(other.Spec.Text("nodeName"))));
     }
 
     private string? Lack(KubeObject node)
@@ -78,7 +102,7 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
             long Millis(IReadOnlyDictionary<string, Quantity> amounts) => amounts.GetValueOrDefault(resource).MilliValue;
             if (placed.Concat(present).Sum(pod => Millis(PodAmounts.OnNode(pod))) > Millis(allocatable))
             {
-                return $"it has too little {resource} left";
+                return $"it has too little {resource} left for {string.Join(", ", placed.Take(3).Select(static pod => pod.Name))}";
             }
         }
 

@@ -131,7 +131,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         await HeldClaims.RefuseDoomedAsync(client, group.Claims.Where(claim => !_lost.Contains(claim.Node)), stopping);
-        await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
+        await RefuseFixedPodsAsync(group, target, stopping);
         List<PlacedCopy> newer = await choice.FindNewerAsync(copies.Where(c => _lost.Contains(c.Key.Node)).ToDictionary(),
             Server, stopping);
         VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer, Doubts = choice.Doubts };
@@ -270,14 +270,20 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     }
 
     /// <summary>Refuses the pods that would not come back on another node. Those of a lost node are gone anyway.</summary>
-    private async Task RefuseFixedPodsAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
+    private async Task RefuseFixedPodsAsync(ClaimGroup group, string? target, CancellationToken stopping)
     {
+        IEnumerable<KubeObject> pods = group.Pods.Where(pod => pod.Spec.Text("nodeName") != target);
         foreach (KubeObject pod in pods.Where(static pod => !pod.IsDeleting && pod.Spec.Text("nodeName").Length > 0))
         {
             JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
             if (!_lost.Contains(pod.Spec.Text("nodeName")))
             {
                 HeldClaims.RefuseIrreplaceable(pod);
+            }
+
+            if (Successors.TemplateOf(pod, group) is { } template && !template.Spec.Has("nodeName"))
+            {
+                continue;
             }
 
             GroupVersionResource? kind = owner.Text("kind") switch
@@ -302,7 +308,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         (ClaimGroup group, long bytes) = (move.Group, move.Bytes);
         IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
         IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Select(AsPlanned);
-        NodeFit fit = new(group.Pods.Count > 0 ? group.Pods : group.Planned, pods, nodes);
+        NodeFit fit = new(Successors.Of(group), pods.Where(pod => !group.IsUsedBy(pod)), nodes) { Leaving = Leaving };
         List<string> refusals = [];
         List<(string Node, long Free)> choices = [];
         foreach (KubeObject node in nodes.Where(node => node.Name == target || (target is null && IsCandidate(node, group))))
@@ -331,13 +337,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         if (choices.Count == 0)
         {
             throw new UpException($"no node can take {group}: {string.Join("; ", refusals.Take(5).DefaultIfEmpty("there is none"))}",
-                "mend that, or add a node with kapell invite; kubectl get nodes lists them");
+                "mend that, or add a node with kapell invite; kubectl get nodes lists them. If a pod that is named is outdated, "
+                    + "scale its workload to 0 for the move");
         }
 
         // Claims that no pod uses may still belong together, as a stopped StatefulSet's do, so those of a namespace get one node.
         bool HasRelative(string node) => group.Claims.Any(claim => claim.Node == node) || (group.Pods.Count == 0
             && _planned.Exists(m => m.Target == node && m.Group.Pods.Count == 0 && m.Group.Namespace == group.Namespace));
-        return choices.MaxBy(choice => (HasRelative(choice.Node), choice.Free)).Node;
+        return choices.MaxBy(choice => (fit.IsAwaitedOn(choice.Node), HasRelative(choice.Node), choice.Free)).Node;
     }
 
     /// <summary>An owner who makes room must not delete the folder that the move would read.</summary>

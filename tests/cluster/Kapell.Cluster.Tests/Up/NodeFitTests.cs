@@ -1,6 +1,9 @@
+using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
 using Kapell.Machinery;
+using Kapell.Machinery.Yaml;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -22,7 +25,7 @@ public sealed class NodeFitTests
     [InlineData(""" "tolerations": [{"operator": "Exists"}] """, Tainted, null)]
     [InlineData(Apart, "", "the pod db-0 must not run beside db-1")]
     [InlineData(""" "containers": [{"resources": {"requests": {"memory": "1Gi"}}}] """, "", null)]
-    [InlineData(""" "containers": [{"resources": {"requests": {"memory": "2Gi"}}}] """, "", "it has too little memory left")]
+    [InlineData(""" "containers": [{"resources": {"requests": {"memory": "2Gi"}}}] """, "", "it has too little memory left for db-0")]
     [InlineData(""" "containers": [{"ports": [{"hostPort": 80}]}] """, "", "its host port 80 is taken")]
     [InlineData(""" "containers": [{"ports": [{"hostPort": 81}]}] """, "", null)]
     public void A_volume_goes_only_where_its_pods_can_run(string pod, string node, string? refusal)
@@ -37,6 +40,50 @@ public sealed class NodeFitTests
             """)!);
         Assert.Equal(refusal, new NodeFit([moving], [moving, present], [target]).WhyNot(target));
     }
+
+    [Fact]
+    public void A_pod_follows_its_companion_unless_that_leaves_too()
+    {
+        const string Beside = """
+            affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [
+              {topologyKey: host, labelSelector: {matchLabels: {app: db}}}]}}
+            """;
+        KubeObject[] nodes = [Node("one"), Node("two")];
+        KubeObject web = Parse($"{{metadata: {{name: web, uid: web}}, spec: {{nodeName: one, {Beside}}}}}");
+        KubeObject db = Pod("db-0", """ "nodeName": "one" """);
+
+        Assert.Equal("the pod web must run beside db-0, so move that first", new NodeFit([web], [db], nodes).WhyNot(nodes[1]));
+        Assert.Null(new NodeFit([web], [db], nodes) { Leaving = "one" }.WhyNot(nodes[1]));
+        Assert.True(new NodeFit([db], [web], nodes).IsAwaitedOn("one"));
+        Assert.False(new NodeFit([db], [web], nodes).IsAwaitedOn("two"));
+    }
+
+    [Fact]
+    public void Neither_a_rollout_nor_Jobs_that_wait_for_a_dead_node_prevent_a_move()
+    {
+        static KubeObject Waiting(string kind, string owner, string hash, string host) => Parse($$"""
+            {metadata: {name: {{owner}}-x, uid: {{owner}}-x, labels: {pod-template-hash: {{hash}} },
+               ownerReferences: [{kind: {{kind}}, name: {{owner}}, uid: {{owner}}, controller: true}]},
+             spec: {nodeSelector: {host: {{host}} }, containers: [{resources: {requests: {memory: 2Gi} } }]} }
+            """);
+        ClaimGroup Group(string selected) => new([], [Waiting("ReplicaSet", "web-old", "old", "dead"),
+            Waiting("ReplicaSet", "web-new", "new", selected), Waiting("Job", "dump-1", "a", "dead"), Waiting("Job", "dump-2", "a", "two")])
+        {
+            Planned = [Parse($"{{metadata: {{name: of web}}, spec: {{restartPolicy: Always, nodeSelector: {{host: {selected}}}}}}}")],
+        };
+        KubeObject target = Node("two");
+
+        Assert.Null(new NodeFit(Successors.Of(Group("two")), [], [target]).WhyNot(target));
+        Assert.EndsWith("selects other nodes", new NodeFit(Successors.Of(Group("dead")), [], [target]).WhyNot(target),
+            StringComparison.Ordinal);
+    }
+
+    private static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
+
+    private static KubeObject Node(string name) => Parse($$"""
+        {metadata: {name: {{name}}, labels: {host: {{name}} } },
+         status: {conditions: [{type: Ready, status: 'True'}], allocatable: {memory: 2Gi} } }
+        """);
 
     private static KubeObject Pod(string name, string spec) => KubeObject.From(JsonNode.Parse($$"""
         {"metadata": {"name": "{{name}}", "uid": "{{name}}", "labels": {"app": "db"} }, "spec": { {{spec}} } }
