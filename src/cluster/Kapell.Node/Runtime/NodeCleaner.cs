@@ -26,9 +26,11 @@ internal static class NodeCleaner
     {
         try
         {
-            if (HasPods(layout) && await new ContainerdRunner(layout, time).StartAgainAsync(stopping))
+            if ((HasPods(layout) || HasHalfEndedPods(layout)) && await new ContainerdRunner(layout, time).StartAgainAsync(stopping))
             {
+                UnsyncedFile.Write(TerminationMark(layout), []);
                 await GracefulStop.RunAsync(layout.ContainerdSocket, graceMax, time, output, stopping);
+                File.Delete(TerminationMark(layout));
             }
         }
         catch (Exception e) when (e is UpException or RpcException or IOException)
@@ -36,6 +38,12 @@ internal static class NodeCleaner
             output.WriteLine($"the pods get no grace period, because the container runtime fails: {e.Message}");
         }
     }
+
+    /// <summary>
+    /// True if <see cref="TerminatePodsAsync"/> was interrupted. A container may then have got its stop signal and still run, as
+    /// PostgreSQL does, which refuses new clients until its last one has left. The kubelet would take it for healthy.
+    /// </summary>
+    public static bool HasHalfEndedPods(ClusterLayout layout) => File.Exists(TerminationMark(layout));
 
     /// <summary>
     /// The cluster of a data folder as it was started. The names of its sockets, devices and tables follow from the path as typed then,
@@ -99,6 +107,8 @@ internal static class NodeCleaner
             }
         }
     }
+
+    private static string TerminationMark(ClusterLayout layout) => Path.Combine(layout.RunDir, "terminating");
 
     /// <summary>Stops the pods through the CRI, which cleans up each pod's resources. Restarts containerd for that if needed.</summary>
     private static async Task<int> StopPodsAsync(ClusterLayout layout, TimeProvider time, TextWriter output, CancellationToken stopping)
