@@ -76,7 +76,7 @@ internal static class ServiceRange
             .Select(static a => AddressRange.Parse($"{a.Address}/{a.PrefixLength}")).OfType<IPNetwork>().Select(r => (r, n.Name)))
             .Where(IsForeign),
         .. File.Exists(RouteTable) ? Routes(File.ReadAllText(RouteTable)) : [],
-        .. (File.Exists(Resolver) ? File.ReadAllLines(Resolver) : []).Select(static l => l.Split(' ', '\t'))
+        .. OptionalFile.ReadLines(Resolver).Select(static l => l.Split(' ', '\t'))
             .Select(static w => w is ["nameserver", .., var last] && IPAddress.TryParse(last, out IPAddress? server) ? server : null)
             .Where(static a => a?.AddressFamily == AddressFamily.InterNetwork).Select(static a => (new IPNetwork(a!, 32), Resolver)),
     ];

@@ -242,7 +242,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> StandbyDns() =>
     [
         $"--bind-address={Gateway}", "--cluster-domain=cluster.local", $"--state-file={layout.NamesFile}",
-        "--permit-port-sharing",
+        "--permit-port-sharing", "--wait-for-port",
         .. StubDomains is [_, ..] domains ? (string[])[$"--stub-domains={string.Join(',', domains)}"] : [],
         .. options.Offline ? Array.Empty<string>() : ["--resolv-conf=/etc/resolv.conf"],
     ];

@@ -5,6 +5,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machines;
 using Kapell.Node.Runtime;
+using Kapell.Storage;
 
 namespace Kapell.Node.Named;
 
@@ -73,7 +74,7 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
 
     private static string NetworkOf(NamedCluster? named) => (named?.Block ?? "10.159") + ".254";
 
-    private static string[] ResolverLines() => File.Exists("/etc/resolv.conf") ? File.ReadAllLines("/etc/resolv.conf") : [];
+    private static string[] ResolverLines() => OptionalFile.ReadLines("/etc/resolv.conf");
 
     private static bool IsServer(string line) => line.StartsWith("nameserver", StringComparison.Ordinal);
 

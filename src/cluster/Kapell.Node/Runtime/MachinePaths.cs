@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
 
@@ -24,7 +25,7 @@ internal static class MachinePaths
     internal static string ResolverFile(string settings = "/etc/resolv.conf", string behind = "/run/systemd/resolve/resolv.conf")
     {
         const string Server = "nameserver";
-        string[] lines = File.Exists(settings) ? File.ReadAllLines(settings) : [];
+        string[] lines = OptionalFile.ReadLines(settings);
         string[] servers = [.. lines.Where(static l => l.StartsWith(Server, StringComparison.Ordinal))
             .Select(static l => l[Server.Length..].Trim())];
         return servers.Length > 0 && Array.TrueForAll(servers, static s => s is "127.0.0.53" or "127.0.0.54") && File.Exists(behind)

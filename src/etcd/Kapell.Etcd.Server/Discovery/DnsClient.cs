@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Base;
+using Kapell.Storage;
 using Kapell.Transport.Names;
 
 namespace Kapell.Etcd.Server.Discovery;
@@ -19,8 +20,8 @@ internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, Ti
 
     public static DnsClient OfMachine(Prng prng, TimeProvider time)
     {
-        const string path = "/etc/resolv.conf";
-        return new DnsClient(File.Exists(path) ? ServersOf(File.ReadAllLines(path)) : ServersOfNetworks(), prng, time);
+        string[] lines = OptionalFile.ReadLines("/etc/resolv.conf");
+        return new DnsClient(lines.Length > 0 ? ServersOf(lines) : ServersOfNetworks(), prng, time);
     }
 
     /// <summary>Parses the <c>nameserver</c> lines of resolv.conf; without any, returns the loopback address.</summary>

@@ -6,6 +6,7 @@ using Kapell.Client.Informers;
 using Kapell.Component.Logging;
 using Kapell.Component.Ports;
 using Kapell.Component.Settings;
+using Kapell.Storage;
 using Kapell.Transport.Names;
 using Microsoft.Extensions.Logging;
 
@@ -49,6 +50,20 @@ public static class DnsCommand
             await output.WriteLineAsync($"kapell dns: {e.Message}\n  next: kapell dns --help");
             return 2;
         }
+    }
+
+    private static void ReportPort(IPEndPoint address, ProtocolType protocol, bool isTaken)
+    {
+        string name = protocol == ProtocolType.Tcp ? "TCP" : "UDP";
+        if (!isTaken)
+        {
+            HungCalls.Clear("dns " + name);
+            return;
+        }
+
+        HungCalls.Report("dns " + name, $"pods get no DNS answers over {name}, because another program has {address}. "
+            + $"ss -lnptu sport = {address.Port} names it. Stop it, or let it listen only on the machine's own addresses "
+            + "(for dnsmasq: bind-interfaces and listen-address)");
     }
 
     // In CoreDNS's pod, the loopback is CoreDNS itself.
@@ -102,19 +117,33 @@ public static class DnsCommand
                 await Task.WhenAny([live!.WaitForSyncAsync(stopping), .. reading]); // known is null, so informers exist
             }
 
-            server.Open(options.IsDualStack);
-            foreach (IPEndPoint address in options.Status)
+            if (!options.WaitsForPort)
             {
-                ports.Add(await StatusServer.StartAsync(address, path => path switch
-                {
-                    "/health" or "/ready" or "/healthz" => (200, "text/plain; charset=utf-8", "OK"),
-                    "/metrics" => (200, MetricsText.ContentType, metrics.Text(outside)),
-                    _ => null,
-                }, stopping));
+                server.Open(options.IsDualStack);
             }
 
-            Log.DnsServes(log, options.Domain, server.Address.ToString());
-            await await Task.WhenAny([server.RunAsync(ending.Token), .. reading]);
+            foreach (IPEndPoint address in options.Status)
+            {
+                try
+                {
+                    ports.Add(await StatusServer.StartAsync(address, path => path switch
+                    {
+                        "/health" or "/ready" or "/healthz" => (200, "text/plain; charset=utf-8", "OK"),
+                        "/metrics" => (200, MetricsText.ContentType, metrics.Text(outside)),
+                        _ => null,
+                    }, stopping));
+                }
+                catch (Exception e) when (options.WaitsForPort && e is (SocketException or IOException))
+                {
+                    Log.SettingWithoutEffect(log, $"no metrics are served on {address}: {e.Message}");
+                }
+            }
+
+            Log.DnsServes(log, options.Domain, (options.WaitsForPort ? options.Address : server.Address).ToString());
+            Task serving = options.WaitsForPort
+                ? server.OpenWhenFreeAsync(options.IsDualStack, (kind, isTaken) => ReportPort(options.Address, kind, isTaken), ending.Token)
+                : server.RunAsync(ending.Token);
+            await await Task.WhenAny([serving, .. reading]);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {

@@ -20,7 +20,7 @@ internal sealed class DnsFlags
     private readonly FlagValue<string> _stubs;
     private readonly FlagValue<string> _status;
     private readonly FlagValue<string> _state;
-    private readonly FlagValue<bool> _shares, _custom;
+    private readonly FlagValue<bool> _shares, _waits, _custom;
     private readonly FlagValue<string> _corefile;
 
     public DnsFlags()
@@ -38,6 +38,7 @@ internal sealed class DnsFlags
         _state = _flags.String("state-file", "", "File for the last known records, served while the API server is unreachable.");
         _shares = _flags.Bool("permit-port-sharing", false,
             "Let another server listen on the same address (SO_REUSEPORT), such as the one that takes over.");
+        _waits = _flags.Bool("wait-for-port", false, "While another program has the port, try again instead of exiting.");
         _custom = _flags.Bool("coredns-custom", false, "Serve the records and zones of the ConfigMap kube-system/coredns-custom.");
         _corefile = _flags.String("conf", "",
             "A Corefile, instead of the flags for address, domain, servers and status. In a pod no --kubeconfig is needed with it.");
@@ -94,7 +95,7 @@ internal sealed class DnsFlags
         {
             Address = new IPEndPoint(address, _port.Value), Domain = _domain.Value, StubDomains = Stubs(_stubs.Value),
             Upstream = [.. Servers("upstream", _upstream.Value).Where(IsOther)], ReadMoreUpstream = ReadResolvConf,
-            StateFile = _state.Value, SharesPort = _shares.Value, ReadsCustom = _custom.Value,
+            StateFile = _state.Value, SharesPort = _shares.Value, ReadsCustom = _custom.Value, WaitsForPort = _waits.Value,
             Status = _status.Value.Length == 0 ? [] : Servers("status-address", _status.Value) is [IPEndPoint one] ? [one]
                 : throw new FlagException("--status-address: one address is expected"),
         };
@@ -114,7 +115,10 @@ internal sealed class DnsFlags
         return options.Upstream.FirstOrDefault(u => IPAddress.IsLoopback(u.Address) && u.Port == options.Address.Port) is { } self
             ? throw new FlagException($"--conf {_corefile.Value}: forward leads to {self}, which is this server; name the real upstream "
                 + "servers there, or in the kubelet's resolvConf")
-            : options with { StateFile = _state.Value, SharesPort = _shares.Value, ReadsCustom = _custom.Value };
+            : options with
+            {
+                StateFile = _state.Value, SharesPort = _shares.Value, ReadsCustom = _custom.Value, WaitsForPort = _waits.Value,
+            };
     }
 
     private static IEnumerable<IPEndPoint> ServersIn(string resolvConf) =>

@@ -31,6 +31,9 @@ internal sealed record DnsOptions
     /// <summary>True sets SO_REUSEPORT, so that a new process can take over the address without downtime.</summary>
     public bool SharesPort { get; init; }
 
+    /// <summary>True if a port that another program has is tried again, instead of ending the server.</summary>
+    public bool WaitsForPort { get; init; }
+
     /// <summary>The HTTP ports for health, readiness and metrics; each serves all three.</summary>
     public IReadOnlyList<IPEndPoint> Status { get; init; } = [];
 

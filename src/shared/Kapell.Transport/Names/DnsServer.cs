@@ -16,7 +16,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
     private const int ConnectionsMax = 200;
     private const int SocketLevel = 1; // SOL_SOCKET
     private const int ReusePort = 15; // SO_REUSEPORT; linux/socket.h
-    private static readonly TimeSpan QuietMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan QuietMax = TimeSpan.FromSeconds(10), OpenAgainAfter = TimeSpan.FromSeconds(2);
     private readonly Socket _udp = new(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
     private readonly Socket _tcp = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
     private readonly IdleSockets _connections = new(ConnectionsMax);
@@ -24,6 +24,48 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
     /// <exception cref="SocketException">The address is in use, or is not an address of this machine.</exception>
     /// <param name="isDualStack">True makes the IPv6 sockets accept IPv4 too.</param>
     public void Open(bool isDualStack = false)
+    {
+        SetOptions(isDualStack);
+
+        // With port 0, TCP chooses the number: a machine has far more TCP ports in use than UDP ports.
+        _tcp.Bind(address);
+        _udp.Bind(address.Port == 0 ? (IPEndPoint)_tcp.LocalEndPoint! : address);
+        _tcp.Listen();
+    }
+
+    /// <summary>Opens the ports and serves. While another program has the port of one protocol, the other protocol is served.</summary>
+    /// <param name="report">Is told every few seconds that the port of a protocol is taken (true), and once that it is open.</param>
+    /// <exception cref="SocketException">The address is not one of this machine, or needs a privilege.</exception>
+    public Task OpenWhenFreeAsync(bool isDualStack, Action<ProtocolType, bool> report, CancellationToken stopping)
+    {
+        async Task ServeWhenFreeAsync(Socket socket, Func<CancellationToken, Task> serve, CancellationToken running)
+        {
+            while (!TryOpen(socket))
+            {
+                report(socket.ProtocolType, true);
+                await Task.Delay(OpenAgainAfter, time, running);
+            }
+
+            report(socket.ProtocolType, false);
+            await serve(running);
+        }
+
+        SetOptions(isDualStack);
+        return Supervisor.RunAsync([running => ServeWhenFreeAsync(_udp, DatagramsAsync, running),
+            running => ServeWhenFreeAsync(_tcp, ConnectionsAsync, running)], stopping);
+    }
+
+    public IPEndPoint Address => (IPEndPoint)_udp.LocalEndPoint!;
+
+    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([DatagramsAsync, ConnectionsAsync], stopping);
+
+    public void Dispose()
+    {
+        _udp.Dispose();
+        _tcp.Dispose();
+    }
+
+    private void SetOptions(bool isDualStack)
     {
         if (isDualStack)
         {
@@ -36,21 +78,31 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
             _tcp.SetRawSocketOption(SocketLevel, ReusePort, BitConverter.GetBytes(1));
         }
 
-        // With port 0, TCP chooses the number: a machine has far more TCP ports in use than UDP ports.
         _tcp.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
-        _tcp.Bind(address);
-        _udp.Bind(address.Port == 0 ? (IPEndPoint)_tcp.LocalEndPoint! : address);
-        _tcp.Listen();
     }
 
-    public IPEndPoint Address => (IPEndPoint)_udp.LocalEndPoint!;
-
-    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([DatagramsAsync, ConnectionsAsync], stopping);
-
-    public void Dispose()
+    private bool TryOpen(Socket socket)
     {
-        _udp.Dispose();
-        _tcp.Dispose();
+        try
+        {
+            if (!socket.IsBound)
+            {
+                socket.Bind(address);
+            }
+
+            if (socket == _tcp)
+            {
+                socket.Listen();
+            }
+
+            return true;
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
+        {
+            // dnsmasq, on all addresses, sets this option too. For UDP, the socket with the more specific address then gets the queries.
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
+            return false;
+        }
     }
 
     private async Task DatagramsAsync(CancellationToken stopping)
