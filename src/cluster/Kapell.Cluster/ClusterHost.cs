@@ -54,6 +54,9 @@ internal sealed class ClusterHost : IAsyncDisposable
 
     private IClusterNodes Nodes => _role.Nodes!; // set by the role's start
 
+    /// <summary>A hosted cluster's pod does not start without its volume.</summary>
+    private bool MarksDisks => !_role.Options.IsHosted && MachineMark.Of(_layout, _role.Options.Durable) is not null;
+
     /// <summary>The commands with which the output of a server's start ends.</summary>
     public static string FirstSteps(ClusterOptions options, string kubeconfig, string? kubectlHint) =>
         $"\n  export KUBECONFIG={ShellText.Quote(kubeconfig)}\n"
@@ -66,6 +69,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         (ClusterOptions options, TextWriter output) = (_role.Options, _role.Output);
         _clockSeen = (_time.GetUtcNow(), began);
         _role.CheckFolder();
+        if (Platform.IsLinux && MarksDisks && new DiskMark(_layout).FindMissing() is { } unmounted)
+        {
+            throw unmounted;
+        }
+
         FormatStamp.Check(_layout, BuildFacts.Version);
         _lock = InstanceLock.Take(_layout);
         if (Platform.IsLinux)
@@ -100,6 +108,11 @@ internal sealed class ClusterHost : IAsyncDisposable
 
         stopping.ThrowIfCancellationRequested(); // an interrupted start must not switch the user's context
         _role.SaveSettings();
+        if (Platform.IsLinux && MarksDisks && new DiskMark(_layout).TryUpdate() is { } warning)
+        {
+            _role.Parts.Say(warning);
+        }
+
         string kubeconfig = options.ShareKubeconfig is { } share ? await share(stopping) : _layout.Kubeconfig;
         output.WriteLine($"ready in {_time.GetElapsedTime(began).TotalSeconds:0.0} s; "
             + $"{HostFacts.ResidentBytes(Environment.ProcessId) >> 20} MiB resident");
@@ -152,7 +165,10 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
             _duties.Start(new Duty("paths", "PathsNotLinked", MachineRole.Period, EnsurePathsAsync));
-            _duties.Start(new Duty("runtime", "MachineFailed", MachineRole.Period, stopping => Task.Run(Nodes.CheckMachine, stopping)));
+            _duties.Start(new Duty("runtime", "MachineFailed", MachineRole.Period, stopping => Task.Run(CheckMachine, stopping))
+            {
+                StallAdvice = "look for a disk of volumes or images that hangs",
+            });
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
@@ -216,6 +232,16 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             _role.Parts.Say($"kapell status will not know why this process has stopped: {e.Message}");
         }
+    }
+
+    private void CheckMachine()
+    {
+        if (Platform.IsLinux && MarksDisks && new DiskMark(_layout).FindMissing() is { } unmounted)
+        {
+            throw new UpException(unmounted.Why, "mount that disk, and reboot the machine, because running pods keep the former mount");
+        }
+
+        Nodes.CheckMachine();
     }
 
     private Task EnsurePathsAsync(CancellationToken stopping)

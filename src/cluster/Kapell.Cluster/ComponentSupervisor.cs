@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
@@ -9,11 +10,15 @@ namespace Kapell.Cluster;
 internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
     ILoggerFactory? copies = null) : IAsyncDisposable
 {
+    private const int QuickEndsMax = 5;
     private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1), ListensWithin = TimeSpan.FromSeconds(3);
 
     /// <summary>The renew deadline of leader election. A component that ends sooner has another fault, such as a wrong flag.</summary>
     private static readonly TimeSpan LeaseLostAfter = TimeSpan.FromSeconds(10);
     private readonly List<Component> _components = [];
+
+    /// <summary>How often in a row each component has ended right after its start. Only <see cref="SuperviseAsync"/> uses it.</summary>
+    private readonly Dictionary<string, int> _quickEnds = [];
     private TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <param name="args">Returns the component's flags. Called at each start, because the machine's address may have changed.</param>
@@ -77,11 +82,23 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
     /// </summary>
     public async Task SuperviseAsync(CancellationToken stopping)
     {
+        foreach (Component steady in Supervised().Where(c => c.Age > LeaseLostAfter && _quickEnds.ContainsKey(c.Name)))
+        {
+            _quickEnds.Remove(steady.Name);
+            HungCalls.Clear(steady.Name);
+        }
+
         foreach (Component ended in Supervised().Where(static c => c.Completion.IsCompleted))
         {
             if (!ended.StartsAgain)
             {
                 throw ended.Failure();
+            }
+
+            _quickEnds[ended.Name] = ended.Age <= LeaseLostAfter ? _quickEnds.GetValueOrDefault(ended.Name) + 1 : 0;
+            if (_quickEnds[ended.Name] >= QuickEndsMax)
+            {
+                HungCalls.Report(ended.Name, ended.Failure().Why.ReplaceLineEndings(" "));
             }
 
             Say($"{ended.Failure().Message}; it is started again");

@@ -32,6 +32,9 @@ internal sealed record Duty(string Name, string Reason, TimeSpan Every, Func<Can
     /// <summary>The time after which an unfinished round counts as a fault; null if the rounds wait for work.</summary>
     public TimeSpan? StallsAfter { get; init; } = TimeSpan.FromMinutes(2);
 
+    /// <summary>The next step after such a stall; null points to the logs.</summary>
+    public string? StallAdvice { get; init; }
+
     /// <summary>True if the rounds restart components or change certificates. Only one such round runs at a time.</summary>
     public bool IsExclusive { get; init; }
 
@@ -52,7 +55,7 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     : IAsyncDisposable
 {
     private const string SeeLogs = "see kapell logs";
-    private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(500), EndsWithin = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan TransientFor = TimeSpan.FromMinutes(1), WarnAgainAfter = TimeSpan.FromHours(1);
 
     /// <summary>The duties of all machines in this process: 1 while one fails, otherwise 0.</summary>
@@ -86,7 +89,13 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
-        await Task.WhenAll(_loops).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_loops).WaitAsync(EndsWithin, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_loops.Exists(static loop => !loop.IsCompleted))
+        {
+            say("a background task does not end, as on a disk or share that hangs; the stop goes on without it");
+            return;
+        }
+
         _stopping.Dispose();
         _turn.Dispose();
     }
@@ -176,7 +185,7 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
         void ShowStall(object? state)
         {
             Failing[(this, node, duty.Name)] = 1;
-            Show(duty, new ProblemException($"stalled: a round has not ended within {limit.TotalMinutes:0} minutes", SeeLogs));
+            Show(duty, new($"stalled: a round has not ended within {limit.TotalMinutes:0} minutes", duty.StallAdvice ?? SeeLogs));
         }
 
         await using ITimer stall = time.CreateTimer(ShowStall, null, limit, Timeout.InfiniteTimeSpan);

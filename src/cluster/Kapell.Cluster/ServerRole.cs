@@ -104,7 +104,7 @@ internal sealed class ServerRole : MachineRole
                 yield return new("spare", "KeysNotCopied", Period, _ => CheckSpareKeysAsync());
 
                 // Each server meets the faults of the whole cluster by itself.
-                yield return new NodeFaults(this, static duty => duty is "runtime" or "certs")
+                yield return new NodeFaults(this, static duty => duty is "runtime" or "certs" or "calls" or "traffic")
                     .AsDuty(() => new ApiServers(Layout).Known.Count > 1);
             }
 
@@ -186,9 +186,6 @@ internal sealed class ServerRole : MachineRole
     /// <summary>True for a hosted cluster's only replica: no server joins it, and its keys are never rotated.</summary>
     private bool StaysAlone => Options.IsHosted && Standby is null;
 
-    /// <summary>A hosted cluster's pod does not start without its volume.</summary>
-    private bool MarksDisk => !Options.IsHosted && MachineMark.Of(Layout, Options.Durable) is not null;
-
     public override void CheckFolder()
     {
         new CopyIdentity(Layout).RefuseOriginalAddress(Options.VirtualIp);
@@ -196,11 +193,6 @@ internal sealed class ServerRole : MachineRole
         {
             throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",
                 "kapell join brings it back; for a cluster of its own choose another folder with --data-dir");
-        }
-
-        if (Platform.IsLinux && MarksDisk)
-        {
-            new DiskMark(Layout).Check();
         }
     }
 
@@ -301,11 +293,6 @@ internal sealed class ServerRole : MachineRole
         if (Options.KeptFlags.Count > 0)
         {
             new KeptFlags(Layout).Write(Options.KeptFlags, Options.InForce);
-        }
-
-        if (Platform.IsLinux && MarksDisk && new DiskMark(Layout).TryUpdate() is { } warning)
-        {
-            Parts.Say(warning);
         }
     }
 

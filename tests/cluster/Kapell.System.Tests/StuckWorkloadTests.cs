@@ -20,7 +20,29 @@ public sealed class StuckWorkloadTests
         await PodsThatDoNotEndAndAnOperatorsAreNamedAsync(server);
         await PodsThatRunAndDoHarmAreNamedAsync(server);
         await ABrokenNftIsNamedAsync(server);
+        await TheMachinesOwnDnsStopsNoStartAsync(server);
         await DisksAreCheckedAsync(server);
+    }
+
+    [Fact(Explicit = true)]
+    public async Task A_start_ends_the_containers_that_an_interrupted_stop_has_signalled()
+    {
+        await using MachineLab lab = new();
+        await lab.WithWeightAsync(processes: 1, lab.UpAsync(nodes: 0));
+        Shell server = lab.On("server");
+
+        // Like PostgreSQL with an idle client, the program stops serving at the signal, and does not end.
+        await server.UntilAsync("kubectl run db --image busybox --image-pull-policy IfNotPresent -- "
+            + "sh -c 'trap \"exec sleep 2d\" TERM; sleep 1d & wait'");
+        await server.UntilAsync("pgrep -f '^sleep 1d'");
+        await server.RunAsync($"""
+            kapell down & down=$!
+            until pgrep -f '^sleep 2d'; do sleep 0.1; done; kill -KILL $down
+            kapell up {MachineLab.StartFlags}
+            """);
+        await server.RefusesAsync("^$", "pgrep -f '^sleep 2d'");
+        await server.UntilAsync("^1 true$", "kubectl get pod db -ojsonpath={.status.containerStatuses[0].restartCount}' '"
+            + "{.status.containerStatuses[0].ready}");
     }
 
     private static async Task WorkloadsThatCannotComeBackAreNamedAsync(Shell server)
@@ -108,8 +130,12 @@ public sealed class StuckWorkloadTests
 
         await server.UntilRefusesAsync("the claim default/rows was deleted", "kapell status");
         string status = (await server.TryAsync("kapell status")).Output;
+
+        // The steps must not rely on a kept folder, which a short disk erases at once.
+        await server.RunAsync("kubectl annotate storageclass local-path kapell.io/keep-deleted=0");
+        await server.RunAsync(Regex.Match(status, "first run (kubectl patch .*) and check").Groups[1].Value);
         await server.RunAsync("kubectl scale deployment/edge --replicas 0");
-        await server.UntilAsync("^0$", "kubectl get pv -oname | wc -l");
+        await server.UntilAsync("^Released$", "kubectl get pv -ojsonpath={.items[0].status.phase}");
         await server.RunAsync(Regex.Match(status, "run (kapell restore .*) before").Groups[1].Value);
         await server.RunAsync("kubectl scale deployment/edge --replicas 1");
         await server.UntilAsync("kubectl exec deployment/edge -- ls /v/kept");
@@ -121,6 +147,25 @@ public sealed class StuckWorkloadTests
         await server.RunAsync("mount --bind /bin/false $(command -v nft) && kubectl create service clusterip late --tcp 80");
         await server.UntilRefusesAsync("Services do not follow their pods, because nft fails", "kapell status");
         await server.RunAsync("umount --lazy $(command -v nft)");
+        await server.UntilAsync("kapell status");
+    }
+
+    private static async Task TheMachinesOwnDnsStopsNoStartAsync(Shell server)
+    {
+        // The listener has dnsmasq's socket options. The link dangles as after the removal of systemd-resolved.
+        await server.RunAsync($$"""
+            set -e
+            kubectl run asks --image busybox --image-pull-policy IfNotPresent -- sleep 1d
+            kapell down --now
+            perl -MIO::Socket::INET -e '@s = map { IO::Socket::INET->new(LocalPort => 53, ReuseAddr => 1, @$_) or die $! }
+              [Proto => "udp"], [Listen => 1]; sleep' >/dev/null 2>&1 & echo $! >/tmp/resolver
+            until ss -lnt sport = 53 | grep -q LISTEN; do sleep 0.1; done
+            ln -sf /run/gone/resolv.conf /etc/resolv.conf
+            kapell up {{MachineLab.StartFlags}}
+            """);
+        await server.UntilAsync("Address: 10", "kubectl exec asks -- nslookup -type=a kubernetes.default.svc.cluster.local");
+        await server.UntilRefusesAsync("pods get no DNS answers over TCP, because another program has", "kapell status");
+        await server.RunAsync("kill $(cat /tmp/resolver) && kubectl delete pod asks --now");
         await server.UntilAsync("kapell status");
     }
 
@@ -139,6 +184,14 @@ public sealed class StuckWorkloadTests
             {Up}; kapell down --now --data-dir /run/lab/disk/second/kapell; umount --lazy second
             """);
         await server.RefusesAsync("second, which had the data of .*, is not mounted", Up);
+
+        // A disk of volumes alone, with an old copy below its mount point.
+        const string Gone = "/var/lib/kapell/volumes, which had the data of .*, is not mounted";
+        await server.RunAsync("mkdir /run/lab/disk/photos && mount --bind /run/lab/disk/photos /var/lib/kapell/volumes");
+        await server.RunAsync($"kapell up {MachineLab.StartFlags}");
+        await server.RunAsync("umount --lazy /var/lib/kapell/volumes");
+        await server.UntilRefusesAsync(Gone, "kapell status");
+        await server.RefusesAsync(Gone, Restart);
     }
 
     private static string Workload(string kind, string name, string pod, string more = "") =>

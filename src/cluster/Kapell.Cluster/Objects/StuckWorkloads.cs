@@ -14,15 +14,21 @@ namespace Kapell.Cluster.Objects;
 /// <param name="reset">Gives the command that empties a node's containerd.</param>
 internal sealed class StuckWorkloads(KubeClient client, Func<string, string> reset, TimeProvider time)
 {
-    private const int PodsMax = 3, ProblemsMax = 5;
+    private const int PodsMax = 3, ProblemsMax = 5, RejectionsMin = 3;
 
     /// <summary>Within this time, a pod that is down may be starting, and a workload's new pod may be its first.</summary>
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
+
+    /// <summary>A pod that shows no error may be pulling a large image, or changing the owner of a large volume.</summary>
+    private static readonly TimeSpan SilenceMax = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan LogWithin = TimeSpan.FromSeconds(5);
 
     /// <summary>The words of runc and of the dynamic linker for a program or library that is empty or damaged.</summary>
     private static readonly string[] DamageSigns = [": exec format error", ": file too short", ": invalid ELF header"];
     private readonly HashSet<string> _silentNodes = [];
+
+    /// <summary>The workloads that <see cref="FindAsync"/> has found down without a fault of the cluster.</summary>
+    public List<ProblemException> Others { get; } = [];
 
     public async Task<List<ProblemException>> FindAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
@@ -33,10 +39,17 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             {
                 found.Add(new(VisibleText.Line($"{workload.Kind} {workload.Object.Key} is down, because {why}"), VisibleText.Line(next)));
             }
+            else if (Others.Count < ProblemsMax && workload.Kind != "CronJob"
+                && Array.Find(workload.Pods, pod => !pod.IsReady() && !pod.IsDeleting && IsLongAgo(DownSince(pod))) is { } waiting)
+            {
+                Others.Add(new(VisibleText.Line($"{workload.Kind} {workload.Object.Key} has too few ready pods to serve"), Why(waiting)));
+            }
         }
 
         return found;
     }
+
+    private static string Why(KubeObject pod) => VisibleText.Line($"kapell why pod/{pod.Name} --namespace {pod.Namespace}");
 
     private static DateTimeOffset? TimeOf(JsonElement parent, string field) =>
         KubeTime.TryParse(parent.Text(field), out DateTimeOffset at) ? at : null;
@@ -75,10 +88,24 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             return ExplainEnding(held);
         }
 
+        if (FindRejected(workload) is { } rejected)
+        {
+            return ($"{rejected.Spec.Text("nodeName")} rejects its pods: {rejected.Status.Text("message")}", Why(rejected));
+        }
+
         return await FindRefusalAsync(workload, stopping) is { } refusal
             ? ($"its pods are refused: {refusal}",
                 $"kapell why {workload.Kind.ToLowerInvariant()}/{workload.Object.Name} --namespace {workload.Object.Namespace}")
             : null;
+    }
+
+    /// <returns>The last of the pods that a kubelet has been rejecting for a while, and not from the workload's start.</returns>
+    private KubeObject? FindRejected(Workload workload)
+    {
+        KubeObject[] rejected = [.. workload.Pods.Where(static pod => pod.Status.Text("phase") == "Failed" && pod.Status.Has("reason")
+            && !pod.Status.Items("containerStatuses").Any()).OrderBy(BirthOf)];
+        return rejected.Length >= RejectionsMin && IsLongAgo(BirthOf(rejected[0])) && !IsLongAgo(BirthOf(rejected[^1]))
+            && IsWellAfter(BirthOf(rejected[0]), BirthOf(workload.Object)) ? rejected[^1] : null;
     }
 
     private bool IsOverdue(KubeObject pod) => time.GetUtcNow() - TimeOf(pod.Metadata, "deletionTimestamp") >= Grace;
@@ -117,10 +144,10 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             && IsLasting(TimeOf(last.Root, "firstTimestamp")) ? last.Root.Text("message") : null;
     }
 
-    /// <returns>Null if the fault is the program's, or nothing has failed, as during a long pull.</returns>
+    /// <returns>Null if the fault is the program's, or nothing has failed yet, as during a pull.</returns>
     private async Task<(string Why, string Next)?> ExplainAsync(KubeObject pod, CancellationToken stopping)
     {
-        string why = $"kapell why pod/{pod.Name} --namespace {pod.Namespace}", node = pod.Spec.Text("nodeName");
+        string why = Why(pod), node = pod.Spec.Text("nodeName");
         string damaged = $"if its image's files on {node} are damaged: {reset(node)}";
         if (node.Length == 0)
         {
@@ -130,7 +157,12 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
 
         // A container that runs and is not ready may only be waiting for one that cannot start.
         JsonElement[] unready = [.. pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
-            .Where(static container => !container.Bool("ready"))];
+            .Where(container => !container.Bool("ready") && !HasEndedForGood(pod, container))];
+        if (unready.Length == 0 && pod.Status.Text("phase") == "Running")
+        {
+            return null;
+        }
+
         if (unready.Any(IsUpToProgram) && unready.All(container => IsUpToProgram(container) || AwaitsItsTurn(container)))
         {
             foreach (JsonElement ended in unready.Where(container => IsUpToProgram(container) && !container.Get("state").Has("running")))
@@ -148,9 +180,12 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         ListOptions ofPod = ListOptions.None with { FieldSelector = $"involvedObject.uid={pod.Uid},type=Warning" };
         if ((await client.ListAsync(Resources.Events, pod.Namespace, ofPod, stopping)).Items
             .Where(static warning => warning.Root.Text("reason") is not ("BackOff" or "FailedScheduling" or "NodeNotReady" or "Unhealthy"))
-            .MaxBy(static warning => (warning.Root.Text("lastTimestamp"), warning.Root.Text("message").Length)) is not { } last)
+            .MaxBy(static warning => (warning.Root.Text("reason") != "FailedSync", warning.Root.Text("lastTimestamp"),
+                warning.Root.Text("message").Length)) is not { } last)
         {
-            return null;
+            return (time.GetUtcNow() - DownSince(pod))?.Duration() >= SilenceMax
+                ? ($"it has waited on {node} for over {SilenceMax.TotalMinutes:0} minutes, without an error",
+                    $"{why}; on {node}, look for a share or disk that hangs, or a pull that does not advance") : null;
         }
 
         string next = last.Root.Text("reason") switch
@@ -161,6 +196,14 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         };
         return (last.Root.Text("message"), next);
     }
+
+    private static bool HasEndedForGood(KubeObject pod, JsonElement container) =>
+        container.Get("state").Has("terminated") && pod.Spec.Text("restartPolicy") switch
+        {
+            "Never" => true,
+            "OnFailure" => container.Get("state", "terminated").Long("exitCode") == 0,
+            _ => false,
+        };
 
     private static bool AwaitsItsTurn(JsonElement container) =>
         container.Get("state", "waiting").Text("reason") is "PodInitializing" or "ContainerCreating";

@@ -1,12 +1,13 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>A Deployment, StatefulSet, DaemonSet, CronJob or lone ReplicaSet, or an operator's object, with all its pods.</summary>
+/// <summary>A Deployment, StatefulSet, DaemonSet, CronJob or lone ReplicaSet, an operator's object or a bare pod, with its pods.</summary>
 internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pods)
 {
     /// <summary>True if no pod serves. A StatefulSet needs more than half of its pods, because its program may need a quorum.</summary>
@@ -39,18 +40,27 @@ internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pod
         ILookup<string, KubeObject> podsOf = pods.ToLookup(pod => parents.GetValueOrDefault(OwnerOf(pod), OwnerOf(pod)));
         IEnumerable<Workload> Of(string kind, IEnumerable<KubeObject> all) =>
             all.Select(one => new Workload(kind, one, [.. podsOf[one.Uid]]));
-        return
+        List<Workload> workloads =
         [
             .. Of("Deployment", deployments), .. Of("ReplicaSet", sets.Where(set => !parents.ContainsKey(set.Uid))),
             .. Of("StatefulSet", await AllAsync(Resources.StatefulSets)), .. Of("DaemonSet", await AllAsync(Resources.DaemonSets)),
-            .. Of("CronJob", schedules), .. podsOf.Select(OfOperator).OfType<Workload>(),
+            .. Of("CronJob", schedules), .. podsOf[""].Where(IsLasting).Select(static pod => new Workload("Pod", pod, [pod])),
         ];
+        foreach (IEnumerable<KubeObject> ofOneOwner in podsOf)
+        {
+            if (await OfOperatorAsync(client, ofOneOwner, stopping) is { } operated)
+            {
+                workloads.Add(operated);
+            }
+        }
+
+        return workloads;
     }
 
-    /// <summary>Stands in for an owner of another kind, known only by its pods. Hosted clusters report by themselves.</summary>
-    private static Workload? OfOperator(IEnumerable<KubeObject> pods)
+    /// <summary>Stands in for an owner of another kind, known by its pods. Hosted clusters report by themselves.</summary>
+    private static async Task<Workload?> OfOperatorAsync(KubeClient client, IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
-        KubeObject[] lasting = [.. pods.Where(static pod => pod.Spec.Text("restartPolicy") == "Always")];
+        KubeObject[] lasting = [.. pods.Where(IsLasting)];
         JsonElement owner = lasting.Length > 0 ? ControllerOf(lasting[0]) : default;
         if (lasting.Length == 0 || !owner.Has("uid") || owner.Text("kind") == "Node"
             || owner.Text("apiVersion").Split('/')[0] is "apps" or "batch" or "kapell.io")
@@ -58,9 +68,35 @@ internal sealed record Workload(string Kind, KubeObject Object, KubeObject[] Pod
             return null;
         }
 
-        JsonObject name = new() { ["name"] = owner.Text("name"), ["namespace"] = lasting[0].Namespace };
-        return new Workload(owner.Text("kind"), KubeObject.From(new JsonObject { ["metadata"] = name }), lasting);
+        JsonObject metadata = new() { ["name"] = owner.Text("name"), ["namespace"] = lasting[0].Namespace };
+        if (!Array.Exists(lasting, static pod => pod.IsReady()))
+        {
+            KubeObject? found = await FindOwnerAsync(client, owner, lasting[0].Namespace, stopping);
+            metadata["creationTimestamp"] = found?.Metadata.Text("creationTimestamp");
+        }
+
+        return new Workload(owner.Text("kind"), KubeObject.From(new JsonObject { ["metadata"] = metadata }), lasting);
     }
+
+    /// <returns>Null if the owner or its kind is gone, or its aggregated API server is down.</returns>
+    private static async Task<KubeObject?> FindOwnerAsync(KubeClient client, JsonElement owner, string space, CancellationToken stopping)
+    {
+        GroupVersionKind kind = GroupVersionKind.Of(owner.Text("apiVersion"), owner.Text("kind"));
+        GroupVersionResource Id(string plural) => new(kind.Group, kind.Version, plural);
+        try
+        {
+            JsonElement resource = (await client.GetPathAsync(Id("").BasePath, stopping)).Root.Items("resources")
+                .FirstOrDefault(r => r.Text("kind") == kind.Kind && !r.Text("name").Contains('/'));
+            ObjectKey key = new(resource.Bool("namespaced") ? space : "", owner.Text("name"));
+            return resource.Has("name") ? await client.FindAsync(Id(resource.Text("name")), key, stopping) : null;
+        }
+        catch (StatusException)
+        {
+            return null;
+        }
+    }
+
+    private static bool IsLasting(KubeObject pod) => pod.Spec.Text("restartPolicy") == "Always";
 
     private static JsonElement ControllerOf(KubeObject child) =>
         child.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller"));

@@ -6,7 +6,7 @@ using Kapell.Storage;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// A file outside the data folder that names the mount point of that folder's disk. Without it, a server whose disk is late at a boot would
+/// A file outside the data folder that names the mount points of its disks. Without it, a machine whose disk is late at a boot would
 /// create a new, empty cluster, or run on an old copy below the mount point.
 /// </summary>
 [SupportedOSPlatform("linux")]
@@ -16,40 +16,48 @@ internal sealed class DiskMark(ClusterLayout layout)
 
     private readonly string _file = Path.Combine(Folder, layout.Id);
 
-    /// <exception cref="UpException">The disk that had the store is not mounted.</exception>
-    public void Check()
+    /// <summary>The store and the volumes may each have a disk of their own.</summary>
+    private string[] Folders => [layout.DataDir, layout.Etcd, layout.Volumes];
+
+    /// <returns>Null if all disks of the last start are mounted, or a link has been changed to lead elsewhere.</returns>
+    public UpException? FindMissing()
     {
-        if (Read() is { Length: > 0 } point && !MountTable.IsMountPoint(point))
+        foreach (string point in Read().Where(static point => !MountTable.IsMountPoint(point)))
         {
-            throw new UpException($"{point}, which had the data of {layout.DataDir}, is not mounted",
-                $"mount that disk. If it is lost, or if you have moved the data, rm {_file}, and run the same command again");
+            if (Array.Find(Folders, f => (MountTable.RealPath(f) + "/").StartsWith(point + "/", StringComparison.Ordinal)) is { } folder)
+            {
+                return new UpException($"{point}, which had the data of {folder}, is not mounted",
+                    $"mount that disk. If it is lost, or if you have moved the data, rm {_file}, and run the same command again");
+            }
         }
+
+        return null;
     }
 
-    /// <returns>A warning if the file cannot be written, as on a read-only <c>/etc</c>; the server works without it.</returns>
+    /// <returns>A warning if the file cannot be written, as on a read-only <c>/etc</c>; the machine works without it.</returns>
     public string? TryUpdate()
     {
-        string point = MountTable.PointOf(layout.DataDir);
-        string wanted = point == "/" || new DriveInfo(point).DriveType == DriveType.Ram ? "" : point;
+        string[] wanted = [.. Folders.Select(MountTable.PointOf).Distinct()
+            .Where(static point => point != "/" && new DriveInfo(point).DriveType != DriveType.Ram)];
         try
         {
-            if (wanted.Length == 0 && Read().Length > 0)
+            if (wanted.Length == 0 && File.Exists(_file))
             {
                 File.Delete(_file);
             }
-            else if (wanted != Read())
+            else if (!wanted.SequenceEqual(Read()))
             {
                 Directory.CreateDirectory(Folder);
-                PrivateFile.WritePublic(_file, Encoding.UTF8.GetBytes(wanted));
+                PrivateFile.WritePublic(_file, Encoding.UTF8.GetBytes(string.Join('\n', wanted)));
             }
 
             return null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return $"{_file} cannot be written, so a start without {point} mounted would create a new cluster: {e.Message}";
+            return $"{_file} cannot be written, so a start cannot tell whether the disks of {layout.DataDir} are mounted: {e.Message}";
         }
     }
 
-    private string Read() => File.Exists(_file) ? File.ReadAllText(_file) : "";
+    private string[] Read() => [.. OptionalFile.ReadLines(_file).Where(Path.IsPathRooted)];
 }

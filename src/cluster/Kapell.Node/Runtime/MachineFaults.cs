@@ -35,12 +35,23 @@ internal static class MachineFaults
             {
                 throw new UpException($"the disk of {folder} takes no writes", "check its file system, and reboot the machine");
             }
+
+            WaitForDisk(folder);
         }
 
         if (IsElsewhere(layout.Volumes) && FileSystemUsage.Of(layout.Volumes) is { } disk && IsNearlyFull(disk))
         {
             throw new UpException($"the disk of {layout.Volumes} is nearly full, in bytes or in files",
                 "make room there. kapell volumes, on a server, shows each claim's use, and moves claims to other nodes");
+        }
+    }
+
+    /// <summary>Deletes a file that never exists. That blocks on a frozen disk or a silent share, and wakes no sleeping disk.</summary>
+    private static void WaitForDisk(string folder)
+    {
+        if (Directory.Exists(folder))
+        {
+            File.Delete(Path.Combine(folder, VolumeFolder.DiskCheck + "-absent"));
         }
     }
 

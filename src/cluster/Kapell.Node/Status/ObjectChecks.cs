@@ -148,6 +148,7 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
             StuckWorkloads stuck = new(admin, node => ResetAdvice(layout, ready, node), time);
             List<ProblemException> found = await stuck.FindAsync(pods.Select(KubeObject.From), deadline.Token);
             report.Add("stuck", found.Select(ProblemException.Show), healthy: false);
+            report.Add("down", stuck.Others.Select(ProblemException.Show));
         }
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
@@ -199,7 +200,10 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
         using CancellationTokenSource deadline = new(StatusCheck.AnswersWithin, time);
         try
         {
-            string[] exposed = [.. (await CopyReports.ListAsync(admin, layout, ready.NodeName, own: null, deadline.Token))
+            // The list reads the folder of backups, whose share may hang.
+            CancellationToken limit = deadline.Token;
+            string[] exposed = [.. (await Task.Run(() => CopyReports.ListAsync(admin, layout, ready.NodeName, own: null, limit))
+                .WaitAsync(limit))
                 .Where(claim => claim.IsExposed(time.GetUtcNow())).Select(static claim => claim.Claim.Name)];
             if (exposed.Length > 0)
             {

@@ -23,6 +23,9 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     private const string NotYours = "only the user who started the cluster can see this";
     public static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(5);
 
+    /// <summary>A sleeping disk needs some seconds to spin up.</summary>
+    private static readonly TimeSpan FolderAnswersWithin = TimeSpan.FromSeconds(20);
+
     private readonly KeptFlags _flags = new(layout);
 
     /// <summary>The findings so far, also after <see cref="RunAsync"/> has failed.</summary>
@@ -84,7 +87,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private void CheckDisk()
     {
-        if (Report.Pid is null && Directory.Exists(layout.Kubelet) && DiskSpace.Of(layout).FreeBytes < 1 << 20)
+        if (Report.Pid is null && Platform.IsLinux && new DiskMark(layout).FindMissing() is { } unmounted)
+        {
+            Report.Add("disk", ProblemException.Show(unmounted), healthy: false);
+        }
+        else if (Report.Pid is null && Directory.Exists(layout.Kubelet) && DiskSpace.Of(layout).FreeBytes < 1 << 20)
         {
             Report.Add("disk", $"the disk under {layout.DataDir} is full, so a start may fail\n"
                 + $"  next: kapell down {NamedCluster.FlagOf(layout)}, "
@@ -120,7 +127,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private string StopReason() => VisibleText.Line(File.ReadAllText(layout.StopReasonFile));
+    private string StopReason() => VisibleText.Line(File.ReadAllText(layout.StopReasonFile).ReplaceLineEndings(" "));
 
     /// <summary>A node with an address that its machine has lost is still Ready, but the other nodes cannot reach its pods.</summary>
     private void CheckPinnedAddresses()
@@ -194,8 +201,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Report.Add("servers", ClusterStatus.OtherStores(seen), healthy: false);
         Report.Add("keys", ClusterStatus.KeyWarnings(seen));
         Report.Add("clock", ClusterStatus.ClockWarnings(seen), healthy: false);
-        Report.Add("backup", BackupKeeper.List(layout).OrderBy(b => ClusterBackup.TimeOf(b.Name) > time.GetUtcNow()).Take(1)
-            .Select(b => $"of {ClusterBackup.TimeOf(b.Name)?.UtcDateTime ?? b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"));
+        await CheckNewestBackupAsync();
         if (layout.Backups != layout.UsualBackups && ClusterBackup.List(layout.UsualBackups).Count > 0)
         {
             Report.Add("backup", $"those from before --backup-dir stay in {layout.UsualBackups} until you delete that folder");
@@ -204,6 +210,20 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         if (!File.Exists(layout.PhraseShownFile))
         {
             Report.Add("backup", UnseenPhrase() + ": kapell backup phrase");
+        }
+    }
+
+    private async Task CheckNewestBackupAsync()
+    {
+        string[] Describe() => [.. BackupKeeper.List(layout).OrderBy(b => ClusterBackup.TimeOf(b.Name) > time.GetUtcNow()).Take(1)
+            .Select(b => $"of {ClusterBackup.TimeOf(b.Name)?.UtcDateTime ?? b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}")];
+        try
+        {
+            Report.Add("backup", await Task.Run(Describe).WaitAsync(FolderAnswersWithin, time));
+        }
+        catch (TimeoutException)
+        {
+            Report.Add("backup", $"{layout.Backups} does not answer\n  next: check its disk or share", healthy: false);
         }
     }
 

@@ -8,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Machinery;
 using Kapell.Machinery.Yaml;
 using Kapell.TestKit;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -15,6 +16,8 @@ namespace Kapell.Cluster.Tests.Up;
 /// <summary>The faults that a cluster cannot heal, and the commands that <c>kapell status</c> names for them.</summary>
 public sealed class UnattendedTests
 {
+    private const string Creating = "state: {waiting: {reason: ContainerCreating}}";
+
     private static CancellationToken None => TestContext.Current.CancellationToken;
 
     [Fact]
@@ -255,7 +258,8 @@ public sealed class UnattendedTests
              status: {conditions: [{type: Programmed, status: 'True', message: '{{writer}}: the Gateway is served'}],
                listeners: [{name: a, conditions: [{type: Programmed, status: '{{programmed}}'}]}]} }
             """);
-        KubeObject[] ingresses = [Parse("{spec: {ingressClassName: nginx}}"), Parse("{spec: {ingressClassName: other, tls: [{}]}}")];
+        KubeObject[] ingresses = [Parse("{metadata: {annotations: {kubernetes.io/ingress.class: nginx}}}"),
+            Parse("{spec: {ingressClassName: other, tls: [{}]}}")];
         KubeObject[] gateways =
             [Gateway("kapell.io/gateway", 8080, "True"), Gateway("kapell.io/gateway", 22, "False"), Gateway("other.test/gw", 81, "True")];
 
@@ -275,6 +279,32 @@ public sealed class UnattendedTests
         KubeObject[] pods = [.. Enumerable.Repeat(Parse("{status: {conditions: [{type: Ready, status: 'True'}]}}"), ready)];
 
         Assert.Equal(isDown, new Workload(kind, Parse($"{{{fields}}}"), pods).IsDown);
+    }
+
+    [Theory]
+    [InlineData("", Creating, 6, "has waited on one for over 5 minutes")]
+    [InlineData("", Creating, 2, null)]
+    [InlineData("", "state: {running: {}}", 6, null)]
+    [InlineData("ownerReferences: [{apiVersion: v1, kind: Namespace, name: default, uid: a, controller: true}]", Creating, 6, "Namespace")]
+    public async Task A_pod_that_hangs_without_an_error_is_named(string owner, string state, int minutes, string? said)
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+
+        // The bare pod has run for an hour. The operator's is new, and only its owner is old.
+        DateTimeOffset born = DateTimeOffset.UtcNow.AddHours(1), down = owner.Length == 0 ? born.AddHours(1) : born;
+        KubeObject pod = Parse($$"""
+            {metadata: {namespace: default, name: db, uid: db, creationTimestamp: '{{KubeTime.Format(born)}}', {{owner}} },
+             spec: {nodeName: one, restartPolicy: Always},
+             status: {phase: Running, startTime: '{{KubeTime.Format(born)}}', containerStatuses: [{name: a, {{state}} }],
+               conditions: [{type: Ready, status: 'False', lastTransitionTime: '{{KubeTime.Format(down)}}'}]} }
+            """);
+        StuckWorkloads stuck = new(server.Client, static _ => "", new FakeTimeProvider(down.AddMinutes(minutes)));
+        List<ProblemException> found = await stuck.FindAsync([pod], None);
+
+        Assert.Contains(said ?? "Pod default/db has too few ready pods", Assert.Single(said is null ? stuck.Others : found).Why,
+            StringComparison.Ordinal);
+        Assert.Empty(said is null ? found : stuck.Others);
     }
 
     private static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
