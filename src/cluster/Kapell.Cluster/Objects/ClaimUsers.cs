@@ -9,6 +9,9 @@ namespace Kapell.Cluster.Objects;
 /// <param name="Planned">The pods of Deployments, StatefulSets, CronJobs and suspended Jobs, whether they exist or not.</param>
 internal sealed record ClaimUsers(IReadOnlyList<KubeObject> Pods, IReadOnlyList<KubeObject> Planned)
 {
+    /// <summary>The annotation of a planned pod whose Deployment is paused.</summary>
+    public const string Paused = "paused";
+
     /// <param name="claims">Claims as NAMESPACE/NAME. A StatefulSet gets a pod for each ordinal that has one of them.</param>
     public static async Task<ClaimUsers> ListAsync(KubeClient client, string space, IEnumerable<string> claims, CancellationToken stopping)
     {
@@ -23,7 +26,13 @@ internal sealed record ClaimUsers(IReadOnlyList<KubeObject> Pods, IReadOnlyList<
     {
         KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
         {
-            ["metadata"] = new JsonObject { ["namespace"] = space, ["name"] = $"of {workload.Name}", ["uid"] = workload.Uid },
+            ["metadata"] = new JsonObject
+            {
+                ["namespace"] = space,
+                ["name"] = $"of {workload.Name}",
+                ["uid"] = workload.Uid,
+                ["annotations"] = workload.Spec.Bool("paused") ? new JsonObject { [Paused] = "true" } : [],
+            },
             ["spec"] = JsonObject.Create(template.Get("spec")),
         });
 

@@ -38,6 +38,13 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
         return moving.Select(pod => WhyNot(pod, node)).FirstOrDefault(static why => why is not null) ?? Lack(node);
     }
 
+    private static bool IsSelected(KubeObject pod, KubeObject node)
+    {
+        JsonElement[] terms = [.. pod.Spec.Get("affinity", "nodeAffinity").Get(Required).Items("nodeSelectorTerms")];
+        return LabelSelector.FromMap(pod.Spec.TextMap("nodeSelector")).Matches(node.Labels)
+            && (terms.Length == 0 || Array.Exists(terms, term => NodeSelectorTerm.From(term).Matches(node)));
+    }
+
     private static IEnumerable<KubeObject> Selected(JsonElement term, KubeObject pod, IEnumerable<KubeObject> among)
     {
         LabelSelector selector = term.Has("labelSelector") ? LabelSelector.FromJson(term.Get("labelSelector")) : LabelSelector.Nothing;
@@ -46,9 +53,7 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
 
     private string? WhyNot(KubeObject pod, KubeObject node)
     {
-        JsonElement[] terms = [.. pod.Spec.Get("affinity", "nodeAffinity").Get(Required).Items("nodeSelectorTerms")];
-        if (!LabelSelector.FromMap(pod.Spec.TextMap("nodeSelector")).Matches(node.Labels)
-            || (terms.Length > 0 && !Array.Exists(terms, term => NodeSelectorTerm.From(term).Matches(node))))
+        if (!IsSelected(pod, node))
         {
             return $"the pod {pod.Name} selects other nodes";
         }
@@ -74,8 +79,23 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
             }
         }
 
+        if (pod.Spec.Items("topologySpreadConstraints").Any(constraint => IsTooSkewed(constraint, pod, node)))
+        {
+            return $"the pod {pod.Name} would break its topology spread constraint";
+        }
+
         return pod.Spec.Get("affinity", "podAntiAffinity").Items(Required).SelectMany(term => Near(term, pod, node))
             .Select(other => $"the pod {pod.Name} must not run beside {other.Name}").FirstOrDefault();
+    }
+
+    /// <summary>Compares the node with the others that stay, and that the pod selects.</summary>
+    private bool IsTooSkewed(JsonElement constraint, KubeObject pod, KubeObject node)
+    {
+        int CountNear(KubeObject place) => Near(constraint, pod, place).Count(static other => !other.IsDeleting);
+        IEnumerable<KubeObject> choices = nodes.Where(other => other.Name != Leaving && other.IsReady()
+            && other.Labels.ContainsKey(constraint.Text("topologyKey")) && IsSelected(pod, other));
+        int skew = CountNear(node) + Selected(constraint, pod, [pod]).Count() - choices.Append(node).Min(CountNear);
+        return constraint.Text("whenUnsatisfiable") == "DoNotSchedule" && skew > constraint.Long("maxSkew");
     }
 
     private IEnumerable<KubeObject> Near(JsonElement term, KubeObject pod, KubeObject node)

@@ -182,7 +182,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             }
 
             string reason = e is OperationCanceledException ? "a node has stopped answering" : Polling.Reason(e);
-            throw new UpException($"nothing of {move.Group} has moved: {reason}", "mend that, and run the same command again");
+            throw new UpException($"nothing of {move.Group} has moved: {reason}", "mend that, and run the same command again. If the disk "
+                + "of its node has failed, run kapell down there; kapell remove NODE --move-volumes then takes the newest copies");
         }
 
         await held.ReleaseAsync(move.Target, CancellationToken.None);
@@ -200,6 +201,17 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
 
         return held.AwaitPodsAsync;
+    }
+
+    /// <summary>The pods that a planned move brings to its target. A workload that is scaled to 0 brings none.</summary>
+    private static IEnumerable<KubeObject> PodsAfter(VolumeMove move)
+    {
+        foreach (KubeObject pod in move.Group.Pods.Count == 0 ? [] : Successors.Of(move.Group).Where(static pod => !pod.IsDeleting))
+        {
+            JsonObject moved = pod.ToNode();
+            moved.ObjectOrNew("spec")["nodeName"] = move.Target;
+            yield return KubeObject.From(moved);
+        }
     }
 
     /// <summary>A cluster that was restored to the middle of a move must not call it off, because the files may have left since.</summary>
@@ -307,8 +319,10 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     {
         (ClaimGroup group, long bytes) = (move.Group, move.Bytes);
         IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
-        IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Select(AsPlanned);
-        NodeFit fit = new(Successors.Of(group), pods.Where(pod => !group.IsUsedBy(pod)), nodes) { Leaving = Leaving };
+        IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items
+            .Where(pod => !group.IsUsedBy(pod) && !_planned.Exists(earlier => earlier.Group.IsUsedBy(pod)))
+            .Concat(_planned.SelectMany(PodsAfter));
+        NodeFit fit = new(Successors.Of(group), pods, nodes) { Leaving = Leaving };
         List<string> refusals = [];
         List<(string Node, long Free)> choices = [];
         foreach (KubeObject node in nodes.Where(node => node.Name == target || (target is null && IsCandidate(node, group))))
@@ -337,8 +351,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         if (choices.Count == 0)
         {
             throw new UpException($"no node can take {group}: {string.Join("; ", refusals.Take(5).DefaultIfEmpty("there is none"))}",
-                "mend that, or add a node with kapell invite; kubectl get nodes lists them. If a pod that is named is outdated, "
-                    + "scale its workload to 0 for the move");
+                "mend that, or add a node with kapell invite; kubectl get nodes lists them. If a pod still has its workload's former "
+                    + "selector, scale that workload to 0 for the move");
         }
 
         // Claims that no pod uses may still belong together, as a stopped StatefulSet's do, so those of a namespace get one node.
@@ -357,18 +371,6 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
     /// <summary>A node that has some of the claims, as after an interruption, may get the others.</summary>
     private bool IsCandidate(KubeObject node, ClaimGroup group) => node.Name != Leaving && !group.Claims.All(c => c.Node == node.Name);
-
-    private KubeObject AsPlanned(KubeObject pod)
-    {
-        if (_planned.Find(move => move.Group.IsUsedBy(pod)) is not { } move)
-        {
-            return pod;
-        }
-
-        JsonObject moved = pod.ToNode();
-        moved.ObjectOrNew("spec")["nodeName"] = move.Target;
-        return KubeObject.From(moved);
-    }
 
     /// <summary>A folder that no move has left there may be the volume itself, on a disk that the nodes share.</summary>
     private async Task<string?> FindForeignFolderAsync(

@@ -78,6 +78,45 @@ public sealed class NodeFitTests
             StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void Replicas_stay_spread()
+    {
+        KubeObject[] nodes = [Node("one"), Node("two")];
+        KubeObject moving = Pod("db-0", """
+            "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "host", "whenUnsatisfiable": "DoNotSchedule",
+              "labelSelector": {"matchLabels": {"app": "db"}}}]
+            """);
+        KubeObject[] present = [Pod("db-1", """ "nodeName": "two" """)];
+
+        Assert.Null(new NodeFit([moving], present, nodes).WhyNot(nodes[0]));
+        Assert.Equal("the pod db-0 would break its topology spread constraint", new NodeFit([moving], present, nodes).WhyNot(nodes[1]));
+        Assert.Null(new NodeFit([moving], present, nodes) { Leaving = "one" }.WhyNot(nodes[1]));
+    }
+
+    [Theory]
+    [InlineData("", "", null)]
+    [InlineData("paused: 'true'", "", "the pod web-a-2 selects other nodes")]
+    [InlineData("", "host: dead", "the pod of nightly selects other nodes")]
+    public void An_evicted_pod_counts_once_and_by_the_template_in_force(string annotation, string cronSelector, string? refusal)
+    {
+        static KubeObject Web(int number, string more) => Parse($$"""
+            {metadata: {name: web-a-{{number}}, uid: '{{number}}', labels: {pod-template-hash: a},
+               ownerReferences: [{kind: ReplicaSet, name: web-a, uid: a, controller: true}], {{more}} },
+             spec: {nodeSelector: {host: dead}, containers: [{resources: {requests: {memory: 2Gi} } }]} }
+            """);
+        ClaimGroup group = new([], [Web(2, ""), Web(1, "deletionTimestamp: '2027-01-01T00:00:00Z'")])
+        {
+            Planned =
+            [
+                Parse($"{{metadata: {{name: of web, annotations: {{{annotation}}}}}, spec: {{restartPolicy: Always}}}}"),
+                Parse($"{{metadata: {{name: of nightly}}, spec: {{restartPolicy: Never, nodeSelector: {{{cronSelector}}}}}}}"),
+            ],
+        };
+        KubeObject target = Node("two");
+
+        Assert.Equal(refusal, new NodeFit(Successors.Of(group), [], [target]).WhyNot(target));
+    }
+
     private static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
 
     private static KubeObject Node(string name) => Parse($$"""
