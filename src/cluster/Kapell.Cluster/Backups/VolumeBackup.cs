@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
+using Kapell.Cluster.Servers;
 using Kapell.Component;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
@@ -281,6 +282,11 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         {
             if (!_saved.ContainsKey(row.Volume))
             {
+                if (Platform.IsLinux && new DiskMark(layout).FindMissing() is { } unmounted)
+                {
+                    throw new IOException(unmounted.Why); // An old folder below the mount point must not become the newest copy.
+                }
+
                 using SnapshotWriter? copy = Repository?.BeginCopy([row.Volume]);
                 using MomentCopy files = new(layout.Volumes, [row.Volume], time)
                 {

@@ -26,8 +26,11 @@ internal sealed class DiskMark(ClusterLayout layout)
         {
             if (Array.Find(Folders, f => (MountTable.RealPath(f) + "/").StartsWith(point + "/", StringComparison.Ordinal)) is { } folder)
             {
-                return new UpException($"{point}, which had the data of {folder}, is not mounted",
-                    $"mount that disk. If it is lost, or if you have moved the data, rm {_file}, and run the same command again");
+                string steps = $"rm {_file}, and run the same command again";
+                return new UpException($"{point}, which had the data of {layout.DataDir}, is not mounted", HasEntries(folder)
+                    ? $"mount that disk. If it is lost, first move away what {folder} has now, which is an old copy. "
+                        + $"Then, or if you have copied the disk's data there yourself, {steps}"
+                    : $"mount that disk. If it is lost, {steps}");
             }
         }
 
@@ -56,6 +59,18 @@ internal sealed class DiskMark(ClusterLayout layout)
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return $"{_file} cannot be written, so a start cannot tell whether the disks of {layout.DataDir} are mounted: {e.Message}";
+        }
+    }
+
+    private static bool HasEntries(string folder)
+    {
+        try
+        {
+            return Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();
+        }
+        catch (UnauthorizedAccessException)
+        {
+            return true; // as for kapell status of an ordinary user
         }
     }
 

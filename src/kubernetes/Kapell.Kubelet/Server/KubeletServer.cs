@@ -12,6 +12,7 @@ using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Transport.Sockets;
 using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Builder;
@@ -41,6 +42,9 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly VolumeEndpoint _volumes;
     private readonly CopyEndpoint _copies;
     private readonly KeptEndpoint _kept;
+
+    /// <summary>The mount point of the volumes at the start. Below it, there may be old folders of the same names.</summary>
+    private readonly string _volumesDisk;
     private readonly StreamEndpoints _streams;
     private readonly StatsEndpoints _stats;
     private readonly ILogger _log;
@@ -58,6 +62,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
         _volumes = new VolumeEndpoint(options.LocalPathDir, options.NodeName, services.Client, services.Freezer, time);
+        _volumesDisk = options.LocalPathDir.Length > 0 ? MountTable.PointOf(options.LocalPathDir) : "/";
         _kept = new KeptEndpoint(new DeletedVolumes(options.LocalPathDir));
         _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);
@@ -214,6 +219,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
         ["runningpods"] => PodsAsync(context),
+        ["localVolumes", ..] when _volumesDisk != "/" && !MountTable.IsMountPoint(_volumesDisk) => TextAsync(context, 503,
+            $"{_volumesDisk} is no longer mounted there. If that disk is lost, run kapell down on the node, and then kapell remove"),
         ["localVolumes", DeletedVolumes.FolderName] when _options.LocalPathDir.Length > 0 => _kept.ListAsync(context),
         ["localVolumes", DeletedVolumes.FolderName, string name] when _options.LocalPathDir.Length > 0 => _kept.SendAsync(context, name),
         ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 => _volumes.ServeAsync(context, volume),
