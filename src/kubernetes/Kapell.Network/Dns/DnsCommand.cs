@@ -63,7 +63,7 @@ public static class DnsCommand
 
         HungCalls.Report("dns " + name, $"pods get no DNS answers over {name}, because another program has {address}. "
             + $"ss -lnptu sport = {address.Port} names it. Stop it, or let it listen only on the machine's own addresses "
-            + "(for dnsmasq: bind-interfaces and listen-address)");
+            + "(for dnsmasq: bind-interfaces and listen-address). Kapell takes the port once it has been free for a minute");
     }
 
     // In CoreDNS's pod, the loopback is CoreDNS itself.

@@ -17,6 +17,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
     private const int SocketLevel = 1; // SOL_SOCKET
     private const int ReusePort = 15; // SO_REUSEPORT; linux/socket.h
     private static readonly TimeSpan QuietMax = TimeSpan.FromSeconds(10), OpenAgainAfter = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan OtherRestartsWithin = TimeSpan.FromMinutes(1);
     private readonly Socket _udp = new(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
     private readonly Socket _tcp = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
     private readonly IdleSockets _connections = new(ConnectionsMax);
@@ -42,8 +43,15 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
         {
             while (!TryOpen(socket))
             {
-                report(socket.ProtocolType, true);
-                await Task.Delay(OpenAgainAfter, time, running);
+                // The other program could not start again if its TCP port were taken during its restart.
+                long takenAt = time.GetTimestamp();
+                do
+                {
+                    report(socket.ProtocolType, true);
+                    await Task.Delay(OpenAgainAfter, time, running);
+                    takenAt = socket == _tcp && IsTcpPortTaken() ? time.GetTimestamp() : takenAt;
+                }
+                while (socket == _tcp && time.GetElapsedTime(takenAt) < OtherRestartsWithin);
             }
 
             report(socket.ProtocolType, false);
@@ -79,6 +87,22 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
         }
 
         _tcp.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
+    }
+
+    private bool IsTcpPortTaken()
+    {
+        // With SO_REUSEADDR, a socket that does not listen is in nobody's way.
+        using Socket probe = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        probe.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
+        try
+        {
+            probe.Bind(address);
+            return false;
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
+        {
+            return true;
+        }
     }
 
     private bool TryOpen(Socket socket)
