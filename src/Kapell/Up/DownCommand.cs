@@ -6,6 +6,7 @@ using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Node.Status;
 using Kapell.Node.Traffic;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -66,7 +67,7 @@ internal static class DownCommand
             await new IsolatedNode(layout, time).StopAsync([now.Value ? "--now" : $"--grace-max={GoDuration.Format(grace.Value)}"], output);
         }
         else if (Platform.IsLinux && !keep.Value && !NodeChoice.HasSimulatedNode(layout)
-            && (Environment.IsPrivilegedProcess || Directory.GetDirectories(layout.DataDir, "containerd").Length > 0))
+            && (Environment.IsPrivilegedProcess || FolderNames.Find(layout.DataDir, "containerd").Length > 0))
         {
             NodePath.RefuseIfMovedWhileRunning(layout);
             layout = NodeCleaner.AsStarted(layout);

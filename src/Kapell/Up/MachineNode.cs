@@ -25,9 +25,6 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     /// <summary>How long the start waits for the fallback images if the Debian mirror is slow or unreachable.</summary>
     private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30), MoveGraceMax = TimeSpan.FromMinutes(1);
 
-    /// <summary>The grace period that is left for the pods of an interrupted stop.</summary>
-    private static readonly TimeSpan RestGraceMax = TimeSpan.FromSeconds(15);
-
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly DnsStandby _names = new(new ClusterLayout(options.DataDir));
     private readonly SemaphoreSlim _turn = new(1); // keeps a restart by _containerdWatch apart from a start with new settings
@@ -148,7 +145,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         if (NodeCleaner.HasHalfEndedPods(_layout))
         {
             output.WriteLine("  the last stop was interrupted while its pods ended, so their containers start again");
-            await NodeCleaner.TerminatePodsAsync(_layout, RestGraceMax, time, output, stopping);
+            await NodeCleaner.TerminatePodsAsync(_layout, TimeSpan.MaxValue, time, output, stopping);
         }
 
         OomScore.Protect(new Shims(_layout).List().Append(_containerd.FindRunning() ?? Environment.ProcessId)); // of an older release

@@ -4,6 +4,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Node.Status;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -44,7 +45,7 @@ internal static class StatusCommand
     {
         if (Directory.Exists(layout.DataDir))
         {
-            _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
+            _ = FolderNames.Find(layout.DataDir, "*"); // throws without access, so that a hidden lock is not taken for none
         }
 
         if (Platform.IsLinux && layout.IsIsolated && await NodeChoice.IsOwnAsync(layout)

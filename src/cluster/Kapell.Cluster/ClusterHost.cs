@@ -16,6 +16,7 @@ namespace Kapell.Cluster;
 /// </summary>
 internal sealed class ClusterHost : IAsyncDisposable
 {
+    private static readonly TimeSpan DiskAnswersWithin = TimeSpan.FromMinutes(1);
     private readonly MachineRole _role;
     private readonly ClusterLayout _layout;
     private readonly TimeProvider _time;
@@ -69,6 +70,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         (ClusterOptions options, TextWriter output) = (_role.Options, _role.Output);
         _clockSeen = (_time.GetUtcNow(), began);
         _role.CheckFolder();
+        if (options.Durable && await new VolumesLink(_layout).FindHangAsync(DiskAnswersWithin, _time) is { } hang)
+        {
+            throw hang;
+        }
+
         if (Platform.IsLinux && MarksDisks && new DiskMark(_layout).FindMissing() is { } unmounted)
         {
             throw unmounted;

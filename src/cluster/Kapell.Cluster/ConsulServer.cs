@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Consul.Hosting;
 using Kapell.Consul.Settings;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
@@ -30,7 +31,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
 
     private string Damaged => Path.GetFileName(layout.Consul) + ".damaged-*";
 
-    private bool IsSetAside => Directory.GetDirectories(layout.DataDir, Damaged).Length > 0;
+    private bool IsSetAside => FolderNames.Find(layout.DataDir, Damaged).Length > 0;
 
     private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
 

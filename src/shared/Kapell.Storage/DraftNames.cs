@@ -10,7 +10,6 @@ internal static partial class DraftNames
 
     // A draft without a lock may belong to an earlier release, or to another machine on a network file system.
     private static readonly TimeSpan UnlockedIdleMax = TimeSpan.FromDays(1);
-    private static readonly EnumerationOptions WithoutLinks = new() { AttributesToSkip = FileAttributes.ReparsePoint };
 
     /// <summary>Returns a unique path, so concurrent writers do not share a draft and no existing file is overwritten.</summary>
     /// <param name="isLocked">True if the writer holds a lock on the file for as long as it has this name.</param>
@@ -20,11 +19,22 @@ internal static partial class DraftNames
     /// <param name="now">The time by the file system's clock, in UTC.</param>
     public static void DeleteAbandoned(string directory, DateTime now)
     {
-        foreach (string path in Directory.GetFiles(directory, ".kapell-*.partial", WithoutLinks))
+        string[] drafts;
+        try
+        {
+            drafts = FolderNames.Find(directory, ".kapell-*.partial");
+        }
+        catch (UnauthorizedAccessException)
+        {
+            return; // A folder may be writable without being readable.
+        }
+
+        foreach (string path in drafts)
         {
             try
             {
-                if (Name().IsMatch(Path.GetFileName(path)) && IsAbandoned(path, now))
+                bool isFile = (File.GetAttributes(path) & (FileAttributes.ReparsePoint | FileAttributes.Directory)) == 0;
+                if (isFile && Name().IsMatch(Path.GetFileName(path)) && IsAbandoned(path, now))
                 {
                     File.Delete(path);
                 }

@@ -25,24 +25,34 @@ public sealed class StuckWorkloadTests
     }
 
     [Fact(Explicit = true)]
-    public async Task A_start_ends_the_containers_that_an_interrupted_stop_has_signalled()
+    public async Task A_start_finishes_an_interrupted_stop_and_status_names_a_rejected_StatefulSet()
     {
         await using MachineLab lab = new();
         await lab.WithWeightAsync(processes: 1, lab.UpAsync(nodes: 0));
         Shell server = lab.On("server");
 
         // Like PostgreSQL with an idle client, the program stops serving at the signal, and does not end.
-        await server.UntilAsync("kubectl run db --image busybox --image-pull-policy IfNotPresent -- "
-            + "sh -c 'trap \"exec sleep 2d\" TERM; sleep 1d & wait'");
+        await server.UntilAsync("kubectl run db --image busybox --image-pull-policy IfNotPresent "
+            + """--overrides '{"spec": {"terminationGracePeriodSeconds": 20}}' -- sh -c 'trap "exec sleep 2d" TERM; sleep 1d & wait'""");
         await server.UntilAsync("pgrep -f '^sleep 1d'");
-        await server.RunAsync($"""
-            kapell down & down=$!
+        await server.SaysAsync("waiting for pod default/db to end, at most 20 s(?s:.*)ready in", $"""
+            kapell down >/dev/null & down=$!
             until pgrep -f '^sleep 2d'; do sleep 0.1; done; kill -KILL $down
             kapell up {MachineLab.StartFlags}
             """);
         await server.RefusesAsync("^$", "pgrep -f '^sleep 2d'");
         await server.UntilAsync("^1 true$", "kubectl get pod db -ojsonpath={.status.containerStatuses[0].restartCount}' '"
             + "{.status.containerStatuses[0].ready}");
+
+        await server.ApplyAsync(Workload("StatefulSet", "tuned", $"containers: [{{{Sleeper}}}]"));
+        await server.UntilAsync("kubectl wait --for=condition=Ready pod/tuned-0");
+        await server.RunAsync("""
+            sleep 6
+            kubectl patch statefulset tuned -p '{"spec": {"template": {"spec": {"securityContext":
+              {"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]}}}}}'
+            """);
+        await server.UntilRefusesAsync("tuned is down, because each of its new pods fails at once: .*somaxconn", "kapell status");
+        await server.RunAsync("kubectl delete statefulset tuned");
     }
 
     private static async Task WorkloadsThatCannotComeBackAreNamedAsync(Shell server)
@@ -187,11 +197,13 @@ public sealed class StuckWorkloadTests
 
         // A disk of volumes alone, with an old copy below its mount point.
         const string Gone = "/var/lib/kapell/volumes, which had the data of .*, is not mounted";
-        await server.RunAsync("mkdir /run/lab/disk/photos && mount --bind /run/lab/disk/photos /var/lib/kapell/volumes");
+        await server.RunAsync("cd /run/lab/disk && cp -a /var/lib/kapell/volumes photos && mount --bind photos /var/lib/kapell/volumes");
         await server.RunAsync($"kapell up {MachineLab.StartFlags}");
         await server.RunAsync("umount --lazy /var/lib/kapell/volumes");
         await server.UntilRefusesAsync(Gone, "kapell status");
-        await server.RefusesAsync(Gone, Restart);
+        await server.RefusesAsync("lacks .*" + Gone, "kapell backup save /tmp/old.backup --backup-volumes");
+        await server.RefusesAsync("volumes is no longer mounted", "kubectl get --raw /api/v1/nodes/server/proxy/localVolumes/pvc-a/usage");
+        await server.RefusesAsync($"(?s){Gone}.*which is an old copy", Restart);
     }
 
     private static string Workload(string kind, string name, string pod, string more = "") =>

@@ -53,6 +53,21 @@ internal sealed partial class VolumesLink(ClusterLayout layout, string folder = 
         }
     }
 
+    /// <summary>Finds out, without hanging, whether the volumes are on a share or disk that hangs.</summary>
+    public async Task<UpException?> FindHangAsync(TimeSpan limit, TimeProvider time)
+    {
+        try
+        {
+            // No cache answers for a name that was never asked for.
+            await Task.Run(() => Path.Exists(Path.Combine(layout.Volumes, $"{Guid.NewGuid():n}"))).WaitAsync(limit, time);
+            return null;
+        }
+        catch (TimeoutException)
+        {
+            return new UpException($"{layout.Volumes} does not answer", "bring its share or disk back");
+        }
+    }
+
     /// <summary>Refuses a restore that would write to a missing disk, or into the volumes of another data folder.</summary>
     public void CheckRestore()
     {

@@ -21,6 +21,9 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
 
     /// <summary>A pod that shows no error may be pulling a large image, or changing the owner of a large volume.</summary>
     private static readonly TimeSpan SilenceMax = TimeSpan.FromMinutes(5);
+
+    /// <summary>A Job may wait its turn for room.</summary>
+    private static readonly TimeSpan JobWaitMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan LogWithin = TimeSpan.FromSeconds(5);
 
     /// <summary>The words of runc and of the dynamic linker for a program or library that is empty or damaged.</summary>
@@ -73,8 +76,9 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         IEnumerable<KubeObject> down = workload.Pods.Where(pod => !pod.IsDeleting && !ClaimGroup.HasFinished(pod) && !pod.IsReady()
             && IsLongAgo(DownSince(pod)) && HasRun(workload, pod));
 
-        // A Job may wait its turn for room.
-        foreach (KubeObject pod in down.Where(pod => workload.Kind != "CronJob" || pod.Spec.Has("nodeName")).Take(PodsMax))
+        bool AwaitsRoom(KubeObject pod) =>
+            workload.Kind == "CronJob" && !pod.Spec.Has("nodeName") && time.GetUtcNow() - BirthOf(pod) < JobWaitMax;
+        foreach (KubeObject pod in down.Where(pod => !AwaitsRoom(pod)).Take(PodsMax))
         {
             if (await ExplainAsync(pod, stopping) is var (why, next))
             {
@@ -93,6 +97,12 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             return ($"{rejected.Spec.Text("nodeName")} rejects its pods: {rejected.Status.Text("message")}", Why(rejected));
         }
 
+        if (workload.Kind == "StatefulSet" && await FindLastRejectionAsync(workload, stopping) is { } rejection)
+        {
+            return ($"each of its new pods fails at once: {rejection.Root.Text("message")}",
+                $"correct that: kubectl edit statefulset/{workload.Object.Name} --namespace {workload.Object.Namespace}");
+        }
+
         return await FindRefusalAsync(workload, stopping) is { } refusal
             ? ($"its pods are refused: {refusal}",
                 $"kapell why {workload.Kind.ToLowerInvariant()}/{workload.Object.Name} --namespace {workload.Object.Namespace}")
@@ -106,6 +116,21 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             && !pod.Status.Items("containerStatuses").Any()).OrderBy(BirthOf)];
         return rejected.Length >= RejectionsMin && IsLongAgo(BirthOf(rejected[0])) && !IsLongAgo(BirthOf(rejected[^1]))
             && IsWellAfter(BirthOf(rejected[0]), BirthOf(workload.Object)) ? rejected[^1] : null;
+    }
+
+    /// <summary>A StatefulSet replaces a rejected pod at once, so only the events of that name remain.</summary>
+    private async Task<KubeObject?> FindLastRejectionAsync(Workload set, CancellationToken stopping)
+    {
+        string NameOf(int index) => $"{set.Object.Name}-{set.Object.Spec.Get("ordinals").Long("start") + index}";
+        string name = Enumerable.Range(0, set.Pods.Length + 1).Select(NameOf)
+            .First(name => !Array.Exists(set.Pods, pod => pod.Name == name && pod.IsReady()));
+        ListOptions ofName = ListOptions.None with { FieldSelector = $"involvedObject.kind=Pod,involvedObject.name={name},type=Warning" };
+        KubeObject[] warnings = [.. (await client.ListAsync(Resources.Events, set.Object.Namespace, ofName, stopping)).Items];
+        KubeObject[] recent = [.. warnings.Where(warning => !IsLongAgo(BirthOf(warning)))];
+        bool isLasting = warnings.Any(warning => IsLongAgo(BirthOf(warning)))
+            && IsWellAfter(warnings.Min(BirthOf), BirthOf(set.Object));
+        return isLasting && recent.DistinctBy(static warning => warning.Root.Get("involvedObject").Text("uid")).Count() > RejectionsMin
+            ? recent.MaxBy(BirthOf) : null;
     }
 
     private bool IsOverdue(KubeObject pod) => time.GetUtcNow() - TimeOf(pod.Metadata, "deletionTimestamp") >= Grace;
@@ -152,7 +177,9 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         if (node.Length == 0)
         {
             JsonElement scheduled = pod.Condition("PodScheduled");
-            return scheduled.Text("reason") == "Unschedulable" ? (scheduled.Text("message"), why) : null;
+            string move = PodReferences.ClaimsOf(pod) is [var claim, ..]
+                ? $"; if its claim is on the wrong node: kapell volumes move {pod.Namespace}/{claim} NODE" : "";
+            return scheduled.Text("reason") == "Unschedulable" ? (scheduled.Text("message"), why + move) : null;
         }
 
         // A container that runs and is not ready may only be waiting for one that cannot start.

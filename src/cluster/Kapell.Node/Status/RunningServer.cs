@@ -1,6 +1,7 @@
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Node.Named;
+using Kapell.Storage;
 
 namespace Kapell.Node.Status;
 
@@ -15,7 +16,7 @@ internal static class RunningServer
             throw new UpException($"{layout.DataDir} holds no cluster", "name its folder with --data-dir, or make one with kapell up");
         }
 
-        _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
+        _ = FolderNames.Find(layout.DataDir, "*"); // throws without access, so that a hidden lock is not taken for none
         if (InstanceLock.Holder(layout) is null)
         {
             throw new UpException($"no kapell runs on {layout.DataDir}", $"kapell up {NamedCluster.FlagOf(layout)}");

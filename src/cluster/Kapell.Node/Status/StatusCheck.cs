@@ -14,6 +14,7 @@ using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Storage;
 
 namespace Kapell.Node.Status;
 
@@ -37,6 +38,12 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     public async Task RunAsync()
     {
         Report.Pid = InstanceLock.Holder(layout);
+        if (await new VolumesLink(layout).FindHangAsync(FolderAnswersWithin, time) is { } hang)
+        {
+            Report.Add("volumes", ProblemException.Show(hang), healthy: false);
+            return;
+        }
+
         if (Report.Pid is not { } pid)
         {
             Report.Items.Add(new("kapell", $"no kapell runs on {layout.DataDir}"
@@ -107,7 +114,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     /// <summary>A former store is the only place of any write that the other servers have lost.</summary>
     private void NameFormerStores()
     {
-        string[] all = [.. ((string[])["etcd.2*", "etcd.damaged*"]).SelectMany(names => Directory.GetDirectories(layout.DataDir, names))];
+        string[] all = [.. ((string[])["etcd.2*", "etcd.damaged*"]).SelectMany(names => FolderNames.Find(layout.DataDir, names))];
         if (all.MaxBy(Directory.GetLastWriteTimeUtc) is { } newest)
         {
             Report.Add("former", $"{CountedNoun.Of(all.Length, "store")} from before a repair or restore, the last in {newest}; "
