@@ -202,7 +202,8 @@ public sealed class StuckWorkloadTests
         await server.RunAsync("umount --lazy /var/lib/kapell/volumes");
         await server.UntilRefusesAsync(Gone, "kapell status");
         await server.RefusesAsync("lacks .*" + Gone, "kapell backup save /tmp/old.backup --backup-volumes");
-        await server.RefusesAsync("volumes is no longer mounted", "kubectl get --raw /api/v1/nodes/server/proxy/localVolumes/pvc-a/usage");
+        await server.RefusesAsync("volumes is no longer mounted",
+            "kubectl get --raw /api/v1/nodes/server/proxy/localVolumes/pvc-a/usage -v=8"); // which prints the answer's body
         await server.RefusesAsync($"(?s){Gone}.*which is an old copy", Restart);
     }
 
