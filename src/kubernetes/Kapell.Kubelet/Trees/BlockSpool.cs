@@ -5,7 +5,7 @@ using Kapell.Kubelet.Files;
 namespace Kapell.Kubelet.Trees;
 
 /// <summary>
-/// Keeps the data of files that <see cref="FileClones"/> cannot. Large files are staged while their pods run, so the pause only compares
+/// Keeps the data of files that <see cref="FileClones"/> does not. Large files are staged while their pods run, so the pause only compares
 /// them, and writes the blocks that have changed since. Without that, the pause would wait for the disk to take all of them.
 /// </summary>
 /// <param name="room">See <see cref="Spool.Room"/>.</param>
@@ -16,10 +16,16 @@ internal sealed class BlockSpool(string folder, long room) : IDisposable
     private const int StagedMax = 1 << 18;
     private readonly Spool _blocks = new(folder) { Room = room };
     private readonly Dictionary<(FileIdentity File, long Offset), long> _staged = [];
+    private readonly HashSet<FileIdentity> _stagedFiles = [];
     private readonly byte[] _block = new byte[Extent.BytesMax], _reference = new byte[sizeof(long) + sizeof(int)];
 
     /// <summary>The bytes that <see cref="Take"/> has written.</summary>
     public long Written { get; private set; }
+
+    public bool HasRoomToStage(long bytes) =>
+        _staged.Count + (bytes / Extent.BytesMax) < StagedMax && _blocks.Length + bytes <= room / 2;
+
+    public bool HasStaged(FileIdentity file) => _stagedFiles.Contains(file);
 
     /// <summary>Keeps a block for a later <see cref="Take"/>.</summary>
     /// <returns>False if the spool has no room for further staged blocks.</returns>
@@ -38,6 +44,7 @@ internal sealed class BlockSpool(string folder, long room) : IDisposable
                 _staged[(file, extent.Offset)] = _blocks.Append(extent.Data.Span);
             }
 
+            _stagedFiles.Add(file);
             return true;
         }
         catch (IOException)
@@ -66,6 +73,7 @@ internal sealed class BlockSpool(string folder, long room) : IDisposable
     public void Clear()
     {
         _staged.Clear();
+        _stagedFiles.Clear();
         _blocks.SetLength(0);
     }
 

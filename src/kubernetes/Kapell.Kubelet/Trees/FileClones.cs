@@ -16,6 +16,10 @@ internal sealed class FileClones(string folder) : IDisposable
 {
     private const int CloneMin = 64 << 10, ClonesMax = 100_000;
     private const int Alignment = 64 << 10; // the largest block of a file system
+
+    /// <summary>XFS clones an extent in 50 µs, in which this many bytes are read from the page cache.</summary>
+    private const int BytesWorthAnExtent = 256 << 10, FewExtents = 256;
+
     private readonly Queue<Clone> _clones = [];
     private FileDraft? _file;
     private long _end;
@@ -23,14 +27,20 @@ internal sealed class FileClones(string folder) : IDisposable
 
     private SafeFileHandle Handle => ((FileStream)(_file ??= new FileDraft(Path.Combine(folder, ".clones"))).Stream).SafeFileHandle;
 
+    /// <summary>True if cloning a file takes longer than reading it. A database gets so by writing while a clone shares its blocks.</summary>
+    public static bool IsFragmented(SafeFileHandle file) =>
+        TreeCalls.CountExtents(file) > Math.Max(FewExtents, FileCalls.StatusOf(file).Length / BytesWorthAnExtent);
+
     /// <summary>Passes on a walk's entries, without the data of the files that it has cloned.</summary>
-    public IEnumerable<TreeEntry> Take(IEnumerable<TreeEntry> entries)
+    /// <param name="isLeft">True for a file that is not to be cloned.</param>
+    public IEnumerable<TreeEntry> Take(IEnumerable<TreeEntry> entries, Predicate<SafeFileHandle> isLeft)
     {
         long number = 0;
         foreach (TreeEntry entry in entries)
         {
             number++;
-            yield return entry is FileEntry { Source: { } source } file && TryClone(source, number) ? file with { Content = [] } : entry;
+            bool isCloned = entry is FileEntry { Source: { } source } && TryClone(source, number, isLeft);
+            yield return isCloned ? entry.WithContent(static _ => []) : entry;
         }
     }
 
@@ -53,9 +63,9 @@ internal sealed class FileClones(string folder) : IDisposable
     public void Dispose() => _file?.Dispose();
 
     /// <summary>After one refusal, all files are copied: the file system has no reflinks, or the volume is on another one.</summary>
-    private bool TryClone(SafeFileHandle source, long number)
+    private bool TryClone(SafeFileHandle source, long number, Predicate<SafeFileHandle> isLeft)
     {
-        if (_hasFailed || _clones.Count == ClonesMax || FileCalls.StatusOf(source).Length < CloneMin)
+        if (_hasFailed || _clones.Count == ClonesMax || FileCalls.StatusOf(source).Length < CloneMin || isLeft(source))
         {
             return false;
         }

@@ -69,7 +69,8 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
                 yield return heartbeat;
             }
 
-            if (!isTaken && TakePaused(Pause, scan, moment, entries => blocks.Take(clones.Take(entries))) is { } fault)
+            bool IsStaged(SafeFileHandle file) => blocks.HasStaged(FileCalls.StatusOf(file).Identity);
+            if (!isTaken && TakePaused(Pause, scan, moment, entries => blocks.Take(clones.Take(entries, IsStaged))) is { } fault)
             {
                 why = fault;
                 break;
@@ -146,12 +147,13 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
         entry is FileEntry { Source: { } source } && FileCalls.StatusOf(source) is { Length: >= StagedFileMin } status
             ? status.Identity : null;
 
-    /// <summary>Stages the large files that the receiver lacks and that cannot be cloned. It yields only heartbeats.</summary>
+    /// <summary>Stages the large files that the receiver lacks and that cannot be cloned quickly. It yields only heartbeats.</summary>
     [SupportedOSPlatform("linux")]
     private IEnumerable<TreeEntry> Stage(ChangeScan scan, BlockSpool blocks, CancellationToken stopping)
     {
         using FileClones trial = new(folder);
-        foreach (TreeEntry entry in trial.Take(Walk(scan)))
+        bool IsBetterStaged(SafeFileHandle file) => FileClones.IsFragmented(file) && blocks.HasRoomToStage(FileCalls.StatusOf(file).Length);
+        foreach (TreeEntry entry in trial.Take(Walk(scan), IsBetterStaged))
         {
             if (entry is Heartbeat)
             {

@@ -70,6 +70,14 @@ internal static partial class TreeCalls
         return result;
     }
 
+    /// <summary>Counts the pieces in which a file lies on its disk.</summary>
+    public static long CountExtents(SafeFileHandle file)
+    {
+        const nuint MapExtents = 0xC020660B; // FS_IOC_FIEMAP
+        Span<long> map = [0, long.MaxValue, 0, 0]; // start, length, flags and mapped extents, room for extents
+        return Control(file, MapExtents, map) < 0 ? -1 : (long)((ulong)map[2] >> 32);
+    }
+
     /// <summary>The clock that dates files, in nanoseconds since 1970. A <see cref="TimeProvider"/> may differ from it.</summary>
     public static long Now()
     {
@@ -79,7 +87,7 @@ internal static partial class TreeCalls
     }
 
     [LibraryImport("libc", EntryPoint = "ioctl", SetLastError = true)]
-    private static partial int Control(SafeFileHandle file, nuint request, ReadOnlySpan<long> argument);
+    private static partial int Control(SafeFileHandle file, nuint request, Span<long> argument);
 
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     private static partial int ReadClock(int clock, Span<long> time);

@@ -71,12 +71,42 @@ public sealed class MomentCopyTests : IDisposable
     }
 
     [Fact]
+    public async Task A_file_that_earlier_clones_have_fragmented_is_not_cloned_again()
+    {
+        await MountXfsAsync();
+        try
+        {
+            await FillAsync();
+            await TestProcess.RunAsync("bash", "-ec", """
+                cd $0; head -c 8m /dev/urandom | tee data/whole >data/table; cp --reflink data/table clone
+                for block in $(seq 0 8 2047); do dd if=/dev/urandom of=data/table bs=4k seek=$block count=1 conv=notrunc; done; rm clone
+                """, _folder.PathOf("now"));
+            string? shared = null;
+            void TouchBoth() => Array.ForEach(["table", "whole"],
+                name => File.SetLastWriteTimeUtc(_folder.PathOf("now/data/" + name), DateTime.UnixEpoch));
+
+            VolumeRestore restore = Copy(TouchBoth, meanwhile =>
+            {
+                meanwhile(None);
+                shared = TestProcess.RunAsync("bash", "-c",
+                    "cd $0; for name in table whole; do ! filefrag -v $name | grep -q shared || echo $name; done",
+                    _folder.PathOf("now/data")).GetAwaiter().GetResult();
+            });
+
+            Assert.Equal("whole\n", shared);
+            Assert.Empty(restore.Faults.Concat(restore.Warnings));
+            await TestProcess.RunAsync("diff", "-r", _folder.PathOf("now/data"), _folder.PathOf("restored/data"));
+        }
+        finally
+        {
+            await TestProcess.RunAsync("umount", "--lazy", _folder.PathOf("now"));
+        }
+    }
+
+    [Fact]
     public async Task With_reflinks_the_pause_copies_no_data()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess && File.ReadAllText("/proc/filesystems").Contains("xfs"), "needs root and XFS");
-        Programs.Require("mkfs.xfs");
-        await TestProcess.RunAsync("bash", "-ec",
-            "cd $0; truncate -s 320m xfs; mkfs.xfs -q xfs; mkdir now; mount -o loop xfs now", _folder.Path);
+        await MountXfsAsync();
         try
         {
             await FillAsync();
@@ -129,6 +159,14 @@ public sealed class MomentCopyTests : IDisposable
         Assert.Equal(0, _pauses);
         Assert.Empty(entries.OfType<FileContent>());
         Assert.Equal(Enumerable.Repeat(true, 6), entries.OfType<FileEntry>().Select(static file => file.IsKnown));
+    }
+
+    private Task<string> MountXfsAsync()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess && File.ReadAllText("/proc/filesystems").Contains("xfs"), "needs root and XFS");
+        Programs.Require("mkfs.xfs", "filefrag");
+        return TestProcess.RunAsync("bash", "-ec",
+            "cd $0; truncate -s 320m xfs; mkfs.xfs -q xfs; mkdir now; mount -o loop xfs now", _folder.Path);
     }
 
     private Task<string> FillAsync() => TestProcess.RunAsync("bash", "-ec", """
