@@ -140,7 +140,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
 
         (Snapshot[] expired, BlobId[] trees) = PlanExpiry(copiesSince, existing, isShort);
         Array.ForEach(expired, writer.Forget);
-        if (trees.Length == 0)
+        if (trees.Length == 0 && !writer.HasLostSnapshots)
         {
             FolderTree.Delete(Folder);
         }

@@ -17,6 +17,8 @@ internal sealed class RepositoryWriter : IDisposable
     private readonly Repository _repository;
     private readonly BlobIndex _index;
     private readonly IndexFiles _indexFiles;
+    private readonly DamagedFiles _damaged;
+    private readonly HashSet<BlobId> _unreadSnapshots = [];
 
     /// <summary>Creates the repository if it is missing. The caller must keep other writers out.</summary>
     /// <param name="stepped">See <see cref="Repository.Stepped"/>.</param>
@@ -24,6 +26,7 @@ internal sealed class RepositoryWriter : IDisposable
     {
         _repository = new Repository(folder, password) { Stepped = stepped };
         (_index, _indexFiles) = (new BlobIndex(_repository, _repository.Scratch), new IndexFiles(_repository));
+        _damaged = new DamagedFiles(_repository, now);
         _repository.Prepare(now);
         Directory.CreateDirectory(_repository.Scratch);
     }
@@ -33,6 +36,9 @@ internal sealed class RepositoryWriter : IDisposable
 
     /// <summary>Free bytes that a copy must leave.</summary>
     public long Reserve { get; set; }
+
+    /// <summary>True if <see cref="ReadSnapshots"/> has left out a snapshot whose files may still be wanted.</summary>
+    public bool HasLostSnapshots => _unreadSnapshots.Count > 0;
 
     /// <summary>True while restic uses the repository. It renews its locks, and ignores those of over 30 minutes.</summary>
     public bool IsInUse(DateTimeOffset now) => _repository.List(Repository.Locks)
@@ -81,19 +87,24 @@ internal sealed class RepositoryWriter : IDisposable
         }));
     }
 
-    /// <summary>Reads the snapshots, and deletes the damaged ones, at which restic would stop.</summary>
+    /// <summary>Reads the snapshots, and sets the damaged ones aside, at which restic would stop.</summary>
     public List<Snapshot> ReadSnapshots()
     {
         List<Snapshot> snapshots = [];
+        _damaged.Review(Repository.Snapshots);
+        _unreadSnapshots.UnionWith(_damaged.Snapshots);
         foreach (BlobId id in _repository.List(Repository.Snapshots))
         {
             if (Snapshot.Read(_repository, id) is { } snapshot)
             {
                 snapshots.Add(snapshot);
+                continue;
             }
-            else if (!_repository.IsIntact(Repository.Snapshots, id))
+
+            _unreadSnapshots.Add(id);
+            if (!_repository.IsIntact(Repository.Snapshots, id))
             {
-                _repository.Delete(Repository.Snapshots, id);
+                _damaged.SetAside(Repository.Snapshots, id);
             }
         }
 
@@ -114,13 +125,14 @@ internal sealed class RepositoryWriter : IDisposable
             return !_repository.IsIntact(Repository.Packs, pack);
         }
 
+        _damaged.Review(Repository.Packs);
         _index.Refresh(stopping);
         List<BlobId> suspects = _repository.List(Repository.Suspects);
         HashSet<BlobId> damaged = [.. _index.Packs.Where(pack => isDue(pack) || suspects.Contains(pack)).Where(IsDamaged)];
         Repack(damaged, static _ => true, stopping);
         damaged.UnionWith(_index.Unreadable.Where(IsDamaged));
         _index.Unreadable.Clear();
-        Remove(damaged, _repository.Delete); // A bucket keeps its intact copy.
+        Remove(damaged, _damaged.SetAside);
         suspects.ForEach(pack => _repository.Delete(Repository.Suspects, pack));
         DamagedPacks += damaged.Count;
     }
@@ -129,7 +141,7 @@ internal sealed class RepositoryWriter : IDisposable
     public long BytesOf(IEnumerable<BlobId> trees, CancellationToken stopping)
     {
         _index.Refresh(stopping);
-        using SpoolTable<BlobKey, bool> used = FindUsed(trees, stopping);
+        using SpoolTable<BlobKey, bool> used = FindUsed(trees, lost: [], stopping);
         return _index.Packs.SelectMany(pack => PackHeader.Read(_repository, pack)).Where(blob => used.Contains(blob.Key))
             .Sum(static blob => (long)blob.Length);
     }
@@ -138,9 +150,10 @@ internal sealed class RepositoryWriter : IDisposable
     public void Prune(IEnumerable<BlobId> trees, CancellationToken stopping)
     {
         _index.Refresh(stopping);
-        using SpoolTable<BlobKey, bool> used = FindUsed(trees, stopping);
+        HashSet<BlobId> lost = [.. _unreadSnapshots];
+        using SpoolTable<BlobKey, bool> used = FindUsed(trees, lost, stopping);
         (HashSet<BlobId> unused, HashSet<BlobId> wasteful, HashSet<BlobId> small) = ([], [], []);
-        foreach (BlobId pack in _index.Packs)
+        foreach (BlobId pack in _index.Packs.Except(_damaged.PacksNeededBy(lost, [.. _index.Packs])))
         {
             List<PackedBlob> blobs = PackHeader.Read(_repository, pack);
             long all = blobs.Sum(static blob => (long)blob.Length);
@@ -174,7 +187,8 @@ internal sealed class RepositoryWriter : IDisposable
     /// <summary>False for a duplicate, as an interrupted prune leaves it.</summary>
     private bool IsIndexedCopy(BlobId pack, PackedBlob blob) => _index.Find(blob.Key) == (pack, blob);
 
-    private SpoolTable<BlobKey, bool> FindUsed(IEnumerable<BlobId> trees, CancellationToken stopping)
+    /// <param name="lost">Gets the trees that cannot be read. The blobs below them are not found.</param>
+    private SpoolTable<BlobKey, bool> FindUsed(IEnumerable<BlobId> trees, HashSet<BlobId> lost, CancellationToken stopping)
     {
         SpoolTable<BlobKey, bool> used = new(_repository.Scratch);
         using BlobReader reader = new(_repository, _index, _repository.Scratch);
@@ -187,6 +201,7 @@ internal sealed class RepositoryWriter : IDisposable
                 used.Set(new BlobKey(id, IsTree: false), true);
             }
 
+            lost.UnionWith(cursor.Lost);
             return used;
         }
         catch
