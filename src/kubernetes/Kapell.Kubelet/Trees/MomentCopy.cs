@@ -18,6 +18,9 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
 {
     private const int RoundsMax = 3, StagedFileMin = 1 << 20;
 
+    /// <summary>The pause reads each staged file once more. For more bytes than these, that may take longer than slow clones.</summary>
+    private const long FragmentedBytesMax = 2L << 30;
+
     /// <summary>After a longer round, another one takes what has changed meanwhile.</summary>
     private static readonly TimeSpan ShortRound = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan HeartbeatEvery = TimeSpan.FromSeconds(5), SyncMax = TimeSpan.FromMinutes(10);
@@ -152,7 +155,15 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
     private IEnumerable<TreeEntry> Stage(ChangeScan scan, BlockSpool blocks, CancellationToken stopping)
     {
         using FileClones trial = new(folder);
-        bool IsBetterStaged(SafeFileHandle file) => FileClones.IsFragmented(file) && blocks.HasRoomToStage(FileCalls.StatusOf(file).Length);
+        long left = FragmentedBytesMax;
+        bool IsBetterStaged(SafeFileHandle file)
+        {
+            long length = FileCalls.StatusOf(file).Length;
+            bool isBetter = length <= left && FileClones.IsFragmented(file) && blocks.HasRoomToStage(length);
+            left -= isBetter ? length : 0;
+            return isBetter;
+        }
+
         foreach (TreeEntry entry in trial.Take(Walk(scan), IsBetterStaged))
         {
             if (entry is Heartbeat)
