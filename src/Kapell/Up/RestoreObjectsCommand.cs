@@ -5,6 +5,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restoring;
+using Kapell.Cluster.Servers;
 using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
@@ -72,6 +73,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             using KubeClient live = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
             {
+                FindUnmounted = () => Platform.IsLinux ? new DiskMark(layout).FindMissing() : null,
                 IsShared = File.Exists(layout.NameFile),
                 Earlier = new EarlierCopies(source, file, at, phrase, layout, time),
                 Empty = listed.Empty,

@@ -204,6 +204,13 @@ public sealed class StuckWorkloadTests
         await server.RefusesAsync("lacks .*" + Gone, "kapell backup save /tmp/old.backup --backup-volumes");
         await server.RefusesAsync("volumes is no longer mounted",
             "kubectl get --raw /api/v1/nodes/server/proxy/localVolumes/pvc-a/usage -v=8"); // which prints the answer's body
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim,
+              metadata: {name: late, annotations: {volume.kubernetes.io/selected-node: server} },
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi} } } }
+            """);
+        await server.UntilAsync("grep -r 'default/late.*volumes is no longer mounted' /var/lib/kapell/log");
+        await server.SaysAsync("^Pending$", "kubectl get pvc late -o 'jsonpath={.status.phase}'");
         await server.RefusesAsync($"(?s){Gone}.*which is an old copy", Restart);
     }
 

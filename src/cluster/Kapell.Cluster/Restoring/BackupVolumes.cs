@@ -28,6 +28,9 @@ internal sealed class BackupVolumes(
     /// <inheritdoc cref="VolumeRestore.Empty"/>
     public IReadOnlySet<string> Empty { get; init; } = new HashSet<string>();
 
+    /// <summary>Returns a fault while the disk of this server's volumes is not mounted.</summary>
+    public Func<UpException?> FindUnmounted { get; init; } = static () => null;
+
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
     public bool IsOnDisk(string volume) => VolumeFolder.HasFiles(PathOf(volume));
@@ -80,6 +83,7 @@ internal sealed class BackupVolumes(
 
     public async Task RestoreAsync(string volume, WriteLimit[] limits, CancellationToken stopping)
     {
+        DemandDisk();
         await Task.Run(() => Stage(volume, limits, stopping), stopping);
         VolumeFolder.Vacate(PathOf(volume));
         DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
@@ -103,11 +107,20 @@ internal sealed class BackupVolumes(
             return;
         }
 
+        DemandDisk();
         VolumeFolder.Vacate(PathOf(claim.Volume));
         DurableFile.Rename(empty, PathOf(claim.Volume));
     }
 
     public void Dispose() => FolderTree.Delete(_staging);
+
+    private void DemandDisk()
+    {
+        if (FindUnmounted() is { } fault)
+        {
+            throw fault;
+        }
+    }
 
     /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
     private void Stage(string volume, WriteLimit[] limits, CancellationToken stopping)

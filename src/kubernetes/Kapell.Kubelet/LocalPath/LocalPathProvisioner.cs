@@ -26,6 +26,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     private readonly EventRecorder _events;
     private readonly string _node;
     private readonly string _folder;
+    private readonly VolumesDisk _disk;
     private readonly ILogger _log;
     private readonly Informer _claims;
     private readonly Informer _volumes;
@@ -37,6 +38,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         TimeProvider time, ILogger log)
     {
         (_client, _events, _node, _folder, _log) = (client, events, node, folder, log);
+        _disk = new VolumesDisk(folder);
         _queue = new WorkQueue<ObjectKey>(time);
         _claims = informers.For(Resources.PersistentVolumeClaims);
         _volumes = informers.For(Resources.PersistentVolumes);
@@ -58,6 +60,11 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
+        if (_disk.WhyGone() is { } gone)
+        {
+            throw new IOException(gone);
+        }
+
         if (key.Namespace.Length == 0)
         {
             NoticeReplacedFiles(key);

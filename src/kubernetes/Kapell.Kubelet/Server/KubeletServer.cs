@@ -12,7 +12,6 @@ using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
-using Kapell.Storage;
 using Kapell.Transport.Sockets;
 using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Builder;
@@ -44,7 +43,7 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly KeptEndpoint _kept;
 
     /// <summary>The mount point of the volumes at the start. Below it, there may be old folders of the same names.</summary>
-    private readonly string _volumesDisk;
+    private readonly VolumesDisk _volumesDisk;
     private readonly StreamEndpoints _streams;
     private readonly StatsEndpoints _stats;
     private readonly ILogger _log;
@@ -62,7 +61,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
         _volumes = new VolumeEndpoint(options.LocalPathDir, options.NodeName, services.Client, services.Freezer, time);
-        _volumesDisk = options.LocalPathDir.Length > 0 ? MountTable.PointOf(options.LocalPathDir) : "/";
+        _volumesDisk = new VolumesDisk(options.LocalPathDir);
         _kept = new KeptEndpoint(new DeletedVolumes(options.LocalPathDir));
         _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);
@@ -219,8 +218,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
         ["runningpods"] => PodsAsync(context),
-        ["localVolumes", ..] when _volumesDisk != "/" && !MountTable.IsMountPoint(_volumesDisk) => TextAsync(context, 503,
-            $"{_volumesDisk} is no longer mounted there. If that disk is lost, run kapell down on the node, and then kapell remove"),
+        ["localVolumes", ..] when _volumesDisk.WhyGone() is { } gone => TextAsync(context, 503,
+            $"{gone} there. If that disk is lost, run kapell down on the node, and then kapell remove"),
         ["localVolumes", DeletedVolumes.FolderName] when _options.LocalPathDir.Length > 0 => _kept.ListAsync(context),
         ["localVolumes", DeletedVolumes.FolderName, string name] when _options.LocalPathDir.Length > 0 => _kept.SendAsync(context, name),
         ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 => _volumes.ServeAsync(context, volume),

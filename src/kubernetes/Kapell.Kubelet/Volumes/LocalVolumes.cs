@@ -16,6 +16,7 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
 {
     private const int BlockDevice = 0x6000; // S_IFBLK
     private readonly VolumeTurns _turns = new();
+    private readonly VolumesDisk _disk = new(options.LocalPathDir);
 
     /// <returns>The path on the host of a hostPath volume.</returns>
     public string SetUpHostPath(JsonElement source) => HostPaths.Check(source, options.HostPathMap);
@@ -38,6 +39,11 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
     /// <returns>The path of the folder or device on the host.</returns>
     public async Task<string> SetUpAsync(Pod pod, KubeObject volume, bool isReadOnly, CancellationToken cancellation)
     {
+        if (LocalPathName.FolderOf(volume, options.LocalPathDir) is not null && _disk.WhyGone() is { } gone)
+        {
+            throw new VolumeException(gone);
+        }
+
         JsonElement local = volume.Spec.Get("local");
         string path = LocalPathName.FolderOf(volume, options.LocalPathDir)
             ?? HostPathMapping.Resolve(options.HostPathMap, local.Text("path"));
