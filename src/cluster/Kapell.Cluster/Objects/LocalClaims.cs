@@ -21,12 +21,15 @@ internal static class LocalClaims
             .SelectMany(static term => term.Items("matchExpressions"))
             .Where(static match => match.Text("key") == "kubernetes.io/hostname" && match.Text("operator") == "In")
             .SelectMany(static match => match.Items("values"))];
-        if (claim.Text("name").Length == 0 || nodes.Length != 1)
+        bool isProvisioned = volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner;
+        bool isClaimed = claim.Text("name").Length > 0;
+        if (!(isClaimed || isProvisioned) || nodes.Length != 1)
         {
             return null;
         }
 
-        bool isProvisioned = volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner;
-        return new LocalClaim($"{claim.Text("namespace")}/{claim.Text("name")}", volume.Name, nodes[0].ToString(), isProvisioned);
+        // A provisioned volume has had a claim, and keeps its files while an administrator binds it anew.
+        string name = isClaimed ? $"{claim.Text("namespace")}/{claim.Text("name")}" : $"unclaimed/{volume.Name}";
+        return new LocalClaim(name, volume.Name, nodes[0].ToString(), isProvisioned);
     }
 }

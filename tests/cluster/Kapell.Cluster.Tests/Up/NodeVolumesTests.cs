@@ -147,6 +147,16 @@ public sealed class NodeVolumesTests
         Assert.Contains("has left this server during the backup", Assert.Single(backup.LeftOut), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("kapell.io/local-path", "unclaimed/pvc-a")]
+    [InlineData("", null)]
+    public void A_provisioned_volume_counts_also_after_its_claim_is_cleared(string provisioner, string? name) =>
+        Assert.Equal(name, LocalClaims.Of(KubeObject.From(JsonNode.Parse($$"""
+            {"metadata":{"name":"pvc-a","annotations":{"pv.kubernetes.io/provisioned-by":"{{provisioner}}"} },
+             "spec":{"nodeAffinity":{"required":{"nodeSelectorTerms":[{"matchExpressions":[
+               {"key":"kubernetes.io/hostname","operator":"In","values":["one"]}]}]} } } }
+            """)!))?.Name);
+
     private static async Task<LocalClaim> CreateVolumeAsync(KubeClient client, string node) =>
         LocalClaims.Of(await client.CreateAsync(Resources.PersistentVolumes, "", JsonNode.Parse($$"""
             {"metadata":{"name":"pvc-{{node}}","annotations":{"pv.kubernetes.io/provisioned-by":"kapell.io/local-path"} },
