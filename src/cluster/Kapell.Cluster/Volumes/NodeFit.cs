@@ -51,6 +51,8 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
         return among.Where(other => other.Namespace == pod.Namespace && selector.Matches(other.Labels));
     }
 
+    private static IEnumerable<JsonElement> Shunned(KubeObject pod) => pod.Spec.Get("affinity", "podAntiAffinity").Items(Required);
+
     private string? WhyNot(KubeObject pod, KubeObject node)
     {
         if (!IsSelected(pod, node))
@@ -84,7 +86,9 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
             return $"the pod {pod.Name} would break its topology spread constraint";
         }
 
-        return pod.Spec.Get("affinity", "podAntiAffinity").Items(Required).SelectMany(term => Near(term, pod, node))
+        IEnumerable<KubeObject> shunning = _others.Where(other => Shunned(other).Any(term =>
+            Selected(term, other, [pod]).Any() && NodesNear(term, node).Contains(other.Spec.Text("nodeName"))));
+        return Shunned(pod).SelectMany(term => Near(term, pod, node)).Concat(shunning)
             .Select(other => $"the pod {pod.Name} must not run beside {other.Name}").FirstOrDefault();
     }
 
@@ -100,10 +104,15 @@ internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<Kube
 
     private IEnumerable<KubeObject> Near(JsonElement term, KubeObject pod, KubeObject node)
     {
+        HashSet<string> near = NodesNear(term, node);
+        return Selected(term, pod, _others.Where(other => near.Contains(other.Spec.Text("nodeName"))));
+    }
+
+    private HashSet<string> NodesNear(JsonElement term, KubeObject node)
+    {
         string key = term.Text("topologyKey");
         string? domain = node.Labels.GetValueOrDefault(key);
-        HashSet<string> near = [.. nodes.Where(n => domain is not null && n.Labels.GetValueOrDefault(key) == domain).Select(n => n.Name)];
-        return Selected(term, pod, _others.Where(other => near.Contains(other.Spec.Text("nodeName"))));
+        return [.. nodes.Where(n => domain is not null && n.Labels.GetValueOrDefault(key) == domain).Select(static n => n.Name)];
     }
 
     private string? Lack(KubeObject node)

@@ -42,6 +42,14 @@ public sealed class NodeFitTests
     }
 
     [Fact]
+    public void A_pod_does_not_go_beside_one_that_shuns_it()
+    {
+        KubeObject[] nodes = [Node("one"), Node("two")];
+        NodeFit fit = new([Pod("db-0", "")], [Pod("report", $""" "nodeName": "two", {Apart} """)], nodes);
+        Assert.Equal((null, "the pod db-0 must not run beside report"), (fit.WhyNot(nodes[0]), fit.WhyNot(nodes[1])));
+    }
+
+    [Fact]
     public void A_pod_follows_its_companion_unless_that_leaves_too()
     {
         const string Beside = """
