@@ -19,7 +19,7 @@ find_program() {
   [ -z "$program" ] || return 0
   program=$root/artifacts/kapell
   ! is_current "$program" "$program.stamp" || return 0
-  program=$root/src/Kapell/bin/Release/net10.0/kapell
+  program=$root/src/Kapell/bin/Release/net11.0/kapell
   local stamp=$root/src/Kapell/obj/kapell.stamp
   ! is_current "$program" "$stamp" || return 0
   local beside code=0
@@ -72,7 +72,7 @@ show_progress() {
 compile() {
   local stamp=$1 doing=$2 done=$3 started log ticker
   shift 3
-  command -v dotnet >/dev/null || { echo "kapell: the .NET 10 SDK (dotnet) is not on PATH; install it from https://dot.net" >&2; return 1; }
+  command -v dotnet >/dev/null || { echo "kapell: the .NET 11 SDK (dotnet) is not on PATH; install it from https://dot.net" >&2; return 1; }
   started=$(date +%s) log=$(mktemp)
   show_progress "$doing" "$started" "$log" >/dev/null & ticker=$!
   touch "$log.stamp"

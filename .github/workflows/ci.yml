@@ -12,7 +12,7 @@ jobs:
     - uses: actions/checkout@v4
       with: {fetch-depth: 0, persist-credentials: false} # MinVer needs the tags
     - uses: actions/setup-dotnet@v4
-      with: {dotnet-version: 10.0.401} # the SDK of the lock files; see Directory.Build.targets
+      with: {dotnet-version: 11.0.100} # the SDK of the lock files; see Directory.Build.targets
     - name: Check the lock files
       run: dotnet restore Kapell.slnx -p:Configuration=Release --locked-mode
     # As root, ./test installs what it needs and runs real containers. Its lab tests run the program as nobody, who must reach the checkout.
@@ -32,7 +32,7 @@ jobs:
     - uses: actions/checkout@v4
       with: {fetch-depth: 0, persist-credentials: false}
     - uses: actions/setup-dotnet@v4
-      with: {dotnet-version: 10.0.401}
+      with: {dotnet-version: 11.0.100}
     - if: github.ref_type != 'tag'
       run: ./package
     - name: Build the release

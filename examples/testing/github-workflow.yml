@@ -11,7 +11,7 @@ jobs:
     - uses: actions/checkout@v4
       with: {path: app}
     - uses: actions/setup-dotnet@v4
-      with: {dotnet-version: 10.0.x}
+      with: {dotnet-version: 11.0.x}
     - uses: actions/cache@v4
       id: packages
       with: {path: packages, key: "kapell-${{ vars.KAPELL_COMMIT }}"}

@@ -42,7 +42,7 @@ public static class Programs
     public static string Built(string project, string name)
     {
         string configuration = typeof(Programs).Assembly.GetCustomAttribute<AssemblyConfigurationAttribute>()!.Configuration;
-        return Checkout.PathOf($"{project}/bin/{configuration}/net10.0/{name}");
+        return Checkout.PathOf($"{project}/bin/{configuration}/net11.0/{name}");
     }
 
     /// <summary>Returns the path of a program in <c>PATH</c>, or null.</summary>

@@ -12,7 +12,7 @@ internal sealed class TestRun
         environment["DOTNET_TieredPGO"] = "0"; // The process is too short-lived to gain from PGO.
         string[] chosen = ids.Count == 0 ? [] : ["-stopOnFail", .. ids.SelectMany(static id => (string[])["-id", id])];
         long began = Stopwatch.GetTimestamp();
-        (Code, Output) = MutatedCopy.Run($"{folder}/tests/kubernetes/{project}/bin/Release/net10.0/{project}",
+        (Code, Output) = MutatedCopy.Run($"{folder}/tests/kubernetes/{project}/bin/Release/net11.0/{project}",
             ["-automated", "-preEnumerateTheories", .. chosen], folder, environment, limit);
         Time = Stopwatch.GetElapsedTime(began);
         foreach (string line in Output.Split('\n').Where(static l => l.StartsWith("{\"$type\":\"test-", StringComparison.Ordinal)))

@@ -33,7 +33,7 @@ internal static class IngressCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -55,7 +55,7 @@ internal static class IngressCommand
             $"--entrypoints.secure.address=127.0.0.1:{FirstPort + 3}", "--entrypoints.secure.http.tls"], Path.Combine(logs, "traefik.log"));
 
         // The rounds alternate between the proxies, so that other load on the machine affects both alike.
-        await output.WriteLineAsync("| CPU µs per request, median | Kapell | Traefik | Ratio |\n| --- | --- | --- | --- |");
+        output.WriteLine("| CPU µs per request, median | Kapell | Traefik | Ratio |\n| --- | --- | --- | --- |");
         foreach (bool isTls in (bool[])[false, true])
         {
             List<double>[] costs = [[], []];
@@ -70,7 +70,7 @@ internal static class IngressCommand
             }
 
             double[] medians = [.. costs.Select(c => c.Skip(2).Order().ElementAt(rounds.Value / 2))];
-            await output.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
+            output.WriteLine(string.Create(CultureInfo.InvariantCulture,
                 $"| {(isTls ? "TLS" : "plain")} | {medians[0]:0} | {medians[1]:0} | {medians[0] / medians[1]:0.00} |"));
         }
 

@@ -23,7 +23,7 @@ internal static class PushCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -37,7 +37,7 @@ internal static class PushCommand
         ObjectKey hello = new("default", "hello");
         KubeObject deployed = await client.GetAsync(Resources.Deployments, hello, cancellation);
         string image = deployed.Spec.Get("template").Get("spec").Items("containers").First().Text("image");
-        await output.WriteLineAsync("| Build and push, s | Until the first new answer, s |\n| --- | --- |");
+        output.WriteLine("| Build and push, s | Until the first new answer, s |\n| --- | --- |");
         for (int round = 0; round < rounds.Value; round++)
         {
             string tag = Guid.NewGuid().ToString("n");
@@ -49,7 +49,7 @@ internal static class PushCommand
             await client.PatchAsync(Resources.Deployments, hello, PatchKind.Merge,
                 new JsonObject { ["spec"] = new JsonObject { ["template"] = template } }, cancellation);
             await AnswerAsync(http, tag, cancellation).WaitAsync(RoundMax, cancellation);
-            await output.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
+            output.WriteLine(string.Create(CultureInfo.InvariantCulture,
                 $"| {pushed.TotalSeconds:0.0} | {(watch.Elapsed - pushed).TotalSeconds:0.00} |"));
         }
 

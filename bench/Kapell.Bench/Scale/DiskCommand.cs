@@ -27,7 +27,7 @@ internal static class DiskCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -44,7 +44,7 @@ internal static class DiskCommand
                 cancellation, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         }
 
-        await output.WriteLineAsync(string.Create(
+        output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{latency.Total()} writes of {size.Value} bytes at {rate.Value}/s in {duration.Value.TotalSeconds:F0} s"));
         await latency.WriteAsync(output);

@@ -14,14 +14,14 @@ internal static class ScaleCommand
         ScaleOptions options = new();
         if (!options.Parse(args))
         {
-            await output.WriteLineAsync(options.Help);
+            output.WriteLine(options.Help);
             return 0;
         }
 
         using ScaleLoad load = await ScaleLoad.ConnectAsync(options, cancellation);
         List<SizeCost> costs = [];
         long filled = 0;
-        await output.WriteLineAsync(string.Create(
+        output.WriteLine(string.Create(
             CultureInfo.InvariantCulture, $"{"keys",10} {"fill s",8} {"put us",8} {"range us",9} {"rss MB",8} {"x data",7}"));
         foreach (long size in options.Steps)
         {
@@ -41,7 +41,7 @@ internal static class ScaleCommand
             long resident = ServerProcess.Sample(options.ServerPid.Value)?.ResidentBytes ?? 0;
             double data = (double)size * (options.KeySize.Value + options.ValueSize.Value);
             costs.Add(new SizeCost(size, put, range));
-            await output.WriteLineAsync(string.Create(
+            output.WriteLine(string.Create(
                 CultureInfo.InvariantCulture,
                 $"{size,10} {fill.TotalSeconds,8:F1} {put,8:F1} {range,9:F1} {resident / 1e6,8:F0} {resident / data,7:F2}"));
         }
@@ -49,7 +49,7 @@ internal static class ScaleCommand
         if (options.Chart.Value.Length > 0)
         {
             WriteChart(options.Chart.Value, costs);
-            await output.WriteLineAsync($"chart: {options.Chart.Value}");
+            output.WriteLine($"chart: {options.Chart.Value}");
         }
 
         if (options.Duration.Value > TimeSpan.Zero)
@@ -132,12 +132,12 @@ internal static class ScaleCommand
         await compacting.CancelAsync();
         await compactor;
         long resident = ServerProcess.Sample(options.ServerPid.Value)?.ResidentBytes ?? 0;
-        await output.WriteLineAsync(string.Create(
+        output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"\n{latency.Total()} puts at {options.Rate.Value}/s in {options.Duration.Value.TotalSeconds:F0} s, {compactions} compactions, "
                 + $"rss {resident / 1e6:F0} MB"));
         await latency.WriteAsync(output);
-        await output.WriteLineAsync(string.Create(
+        output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"  sent late by the generator itself: p99 {lateness.Quantile(0.99).TotalMilliseconds:F2}, p99.9 "
                 + $"{lateness.Quantile(0.999).TotalMilliseconds:F2}, longest {lateness.Max.TotalMilliseconds:F2} ms"));

@@ -23,7 +23,7 @@ internal static class WatchesCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -52,7 +52,7 @@ internal static class WatchesCommand
         await kv.PutAsync(new PutRequest { Key = Key(last) }, cancellationToken: cancellation);
         bool heard = await calls[^1].ResponseStream.MoveNext(cancellation)
             && calls[^1].ResponseStream.Current.Events[0].Kv.Key == Key(last);
-        await output.WriteLineAsync(string.Create(
+        output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{each * streams.Value} watches on {streams.Value} streams: {(after - before) / 1e6:F1} MB more, "
                 + $"{(after - before) / (double)(each * streams.Value):F0} B a watch; the last one got its event: {heard}"));

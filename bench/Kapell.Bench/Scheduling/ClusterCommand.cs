@@ -23,7 +23,7 @@ internal static class ClusterCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -43,12 +43,12 @@ internal static class ClusterCommand
             ClusterRun run = new(cluster, kapell.Value, size, pods.Value, cancellation);
             IReadOnlyList<ComponentCost> costs = await run.RunAsync(output);
             results.Add((size, costs));
-            await output.WriteLineAsync(
+            output.WriteLine(
                 $"\n{size:N0} nodes, {pods.Value:N0} pods\n\n| Component | CPU µs a pod | MB |\n| --- | --- | --- |");
             foreach (ComponentCost cost in costs.Append(
                 new ComponentCost("together", costs.Sum(static c => c.CpuMicroseconds), costs.Sum(static c => c.Megabytes))))
             {
-                await output.WriteLineAsync(
+                output.WriteLine(
                     string.Create(CultureInfo.InvariantCulture, $"| {cost.Name} | {cost.CpuMicroseconds:N0} | {cost.Megabytes:N0} |"));
             }
         }

@@ -27,7 +27,7 @@ internal static class SchedulerCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -39,7 +39,7 @@ internal static class SchedulerCommand
         Workload[] chosen = names.Value is ["all"] ? [.. Workloads.All] : [.. names.Value.Select(Named)];
         string[] commands = versus.Value.Length > 0 ? [scheduler.Value, versus.Value] : [scheduler.Value];
         List<string> table = [SchedulingFigures.Head(commands.Length > 1)];
-        await output.WriteLineAsync(table[0]);
+        output.WriteLine(table[0]);
         foreach (Workload workload in chosen)
         {
             int count = Math.Max(1, Math.Min(pods.Value, (int)(workload.RoomPerNode * nodes.Value)));
@@ -56,7 +56,7 @@ internal static class SchedulerCommand
             SchedulingFigures? other = commands.Length > 1 ? SchedulingFigures.MedianOf(runs[1]) : null;
             Spread? ratio = other is null ? null : Spread.Of(runs[0].Zip(runs[1], static (a, b) => a.SchedulerCpu / b.SchedulerCpu));
             table.Add(SchedulingFigures.MedianOf(runs[0]).Line(workload.Name, nodes.Value, count, other, ratio));
-            await output.WriteLineAsync(table[^1]);
+            output.WriteLine(table[^1]);
         }
 
         new ResultsPage(write.Value, TextWriter.Null).Write("scheduler", string.Join('\n', table));

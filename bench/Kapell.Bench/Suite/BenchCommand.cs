@@ -14,7 +14,7 @@ internal static class BenchCommand
         BenchOptions options = new();
         if (!options.Parse(args))
         {
-            await output.WriteLineAsync(options.Help);
+            output.WriteLine(options.Help);
             return 0;
         }
 
@@ -28,26 +28,26 @@ internal static class BenchCommand
         {
             foreach (Contender contender in contenders)
             {
-                await output.WriteLineAsync($"{contender.Name} = {contender.Target}");
+                output.WriteLine($"{contender.Name} = {contender.Target}");
                 await contender.Scenario.PrepareAsync(cancellation);
                 await contender.Runner.WarmUpAsync(cancellation);
             }
 
             int rounds = contenders.Count > 1 ? options.Rounds.Value : 1;
-            await output.WriteLineAsync(Report.Header(options));
+            output.WriteLine(Report.Header(options));
             for (int round = 0; round < rounds; round++)
             {
                 foreach (Contender contender in contenders)
                 {
                     RunResult result = await contender.Runner.RunAsync(cancellation);
                     contender.Results.Add(result);
-                    await output.WriteLineAsync(Report.Line(contender.Name, result));
+                    output.WriteLine(Report.Line(contender.Name, result));
                 }
             }
 
             if (contenders.Count > 1)
             {
-                await output.WriteLineAsync(Report.Compare(contenders[0].Results, contenders[1].Results));
+                output.WriteLine(Report.Compare(contenders[0].Results, contenders[1].Results));
             }
 
             return contenders.Any(c => c.Results.Any(r => r.Errors > 0)) ? 1 : 0;
@@ -56,7 +56,7 @@ internal static class BenchCommand
             or Machinery.StatusException)
         {
             cancellation.ThrowIfCancellationRequested();
-            await output.WriteLineAsync($"cannot run the benchmark: {e.Message}. Is the target up, and is its URL right?");
+            output.WriteLine($"cannot run the benchmark: {e.Message}. Is the target up, and is its URL right?");
             return 1;
         }
         finally

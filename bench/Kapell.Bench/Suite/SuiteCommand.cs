@@ -34,7 +34,7 @@ internal static class SuiteCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -51,7 +51,7 @@ internal static class SuiteCommand
 
         List<SuiteRow> rows = [];
         StringBuilder table = new(SuiteRow.Head);
-        await output.WriteAsync(SuiteRow.Head);
+        output.Write(SuiteRow.Head);
         foreach (int size in members.Value.Select(static m => int.Parse(m, CultureInfo.InvariantCulture)))
         {
             await using SuiteCluster a = await SuiteCluster.StartAsync("Kapell", ours.Value, [], size, NewFolder(), cancellation);
@@ -68,7 +68,7 @@ internal static class SuiteCommand
                     SuiteRow row = new(size, scenario, int.Parse(count, CultureInfo.InvariantCulture), kapell, etcd, cpuRatio);
                     rows.Add(row);
                     table.Append(row.Line);
-                    await output.WriteAsync(row.Line);
+                    output.Write(row.Line);
                 }
             }
         }

@@ -75,7 +75,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
                         _fault = new UpException($"Consul has ended, and is started again: {reason}", "kapell logs consul");
                     }
 
-                    await output.WriteAsync(said.ToString());
+                    output.Write(said.ToString());
                     return code;
             }
 

@@ -98,7 +98,7 @@ public static class EtcdCommand
             flags.Parse(args, Environment.GetEnvironmentVariable, variables);
             if (flags.HelpWanted || flags.VersionWanted)
             {
-                await console.Out.WriteLineAsync(flags.HelpWanted ? flags.Help() : VersionText());
+                console.Out.WriteLine(flags.HelpWanted ? flags.Help() : VersionText());
                 return 0;
             }
 
@@ -109,12 +109,12 @@ public static class EtcdCommand
         }
         catch (FlagException e) when (!flags.LineIsRead)
         {
-            await console.Error.WriteLineAsync($"etcd: {e.Message} (see etcd --help)");
+            console.Error.WriteLine($"etcd: {e.Message} (see etcd --help)");
             return BadFlags;
         }
         catch (Exception e) when (e is FlagException or IOException or UnauthorizedAccessException)
         {
-            await console.Error.WriteLineAsync($"etcd: error verifying flags, {e.Message.TrimEnd('.')}. See 'etcd --help'.");
+            console.Error.WriteLine($"etcd: error verifying flags, {e.Message.TrimEnd('.')}. See 'etcd --help'.");
             return Failed;
         }
 
@@ -140,7 +140,7 @@ public static class EtcdCommand
                 ServerLog.Notice(logs.CreateLogger("etcd"), e.Message); // A server that goes on refers to this log.
             }
 
-            await console.Error.WriteLineAsync($"etcd: {e.Message}");
+            console.Error.WriteLine($"etcd: {e.Message}");
             return ExitCodeOf(e);
         }
     }
@@ -354,7 +354,7 @@ public static class EtcdCommand
         }
 
         ServerLog.Failed(logger, cause);
-        await output.WriteLineAsync($"etcd: {cause.Message}");
+        output.WriteLine($"etcd: {cause.Message}");
         return ExitCodeOf(cause);
     }
 

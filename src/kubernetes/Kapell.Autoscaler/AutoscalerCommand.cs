@@ -33,7 +33,7 @@ public static class AutoscalerCommand
             AutoscalerSettings settings = flags.Parse(args, hasProvider: own is not null);
             if (settings.Provider is null && own is null)
             {
-                await output.WriteAsync(flags.Help());
+                output.Write(flags.Help());
                 return 0;
             }
 
@@ -52,7 +52,7 @@ public static class AutoscalerCommand
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or IOException or SocketException)
         {
-            await output.WriteLineAsync($"kapell cluster-autoscaler: {e.Message}\n  next: kapell cluster-autoscaler --help");
+            output.WriteLine($"kapell cluster-autoscaler: {e.Message}\n  next: kapell cluster-autoscaler --help");
             return 2;
         }
     }
@@ -96,7 +96,7 @@ public static class AutoscalerCommand
 
         if (!kept)
         {
-            await output.WriteLineAsync(
+            output.WriteLine(
                 "kapell cluster-autoscaler: the lease was lost to another or could not be renewed\n  next: is the API server reachable? "
                     + "Start it again");
         }

@@ -29,7 +29,7 @@ public static class ControllerManagerCommand
             flags.Set.Parse(args);
             if (flags.Common.Answer is { } answer)
             {
-                await output.WriteAsync(answer);
+                output.Write(answer);
                 return 0;
             }
 
@@ -44,7 +44,7 @@ public static class ControllerManagerCommand
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or IOException or UnauthorizedAccessException)
         {
-            await output.WriteLineAsync($"kube-controller-manager: {e.Message}");
+            output.WriteLine($"kube-controller-manager: {e.Message}");
             return 1;
         }
     }
@@ -77,7 +77,7 @@ public static class ControllerManagerCommand
         bool kept = await elector.RunAsync(token => LeadAsync(flags, clients, time, random, logs, log, token), stopping);
         if (!kept)
         {
-            await output.WriteLineAsync(
+            output.WriteLine(
                 $"kube-controller-manager: leader election lost ({election.Namespace}/{election.Name}); start it again to stand for "
                     + $"election");
         }

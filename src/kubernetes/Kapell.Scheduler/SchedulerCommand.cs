@@ -27,7 +27,7 @@ public static class SchedulerCommand
             SchedulerSettings settings = flags.Parse(args);
             if (flags.Common.Answer is { } answer)
             {
-                await output.WriteAsync(answer);
+                output.Write(answer);
                 return 0;
             }
 
@@ -49,12 +49,12 @@ public static class SchedulerCommand
         }
         catch (SettingsException e)
         {
-            await output.WriteLineAsync($"kapell scheduler: --config: {e.Message}\n  next: {e.Next}");
+            output.WriteLine($"kapell scheduler: --config: {e.Message}\n  next: {e.Next}");
             return 2;
         }
         catch (Exception e) when (e is FlagException or KubeconfigException)
         {
-            await output.WriteLineAsync($"kapell scheduler: {e.Message}\n  next: kapell scheduler --help");
+            output.WriteLine($"kapell scheduler: {e.Message}\n  next: kapell scheduler --help");
             return 2;
         }
     }
@@ -108,7 +108,7 @@ public static class SchedulerCommand
 
         if (!kept)
         {
-            await output.WriteLineAsync(
+            output.WriteLine(
                 $"kapell scheduler: the lease {election.Namespace}/{election.Name} was lost to another or could not be renewed\n" +
                 "  next: is the API server reachable? Start the scheduler again");
         }

@@ -31,7 +31,7 @@ internal static class StoryCommand
             flags.ParseFlagsOnly(args);
             if (flags.HelpWanted)
             {
-                await output.WriteAsync(flags.Help());
+                output.Write(flags.Help());
                 return 0;
             }
 
@@ -49,7 +49,7 @@ internal static class StoryCommand
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or IOException or UnauthorizedAccessException)
         {
-            await output.WriteLineAsync($"kapell story: {e.Message}\n  next: kapell story --help");
+            output.WriteLine($"kapell story: {e.Message}\n  next: kapell story --help");
             return 2;
         }
     }

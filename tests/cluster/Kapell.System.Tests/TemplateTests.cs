@@ -17,7 +17,7 @@ public sealed class TemplateTests
         string home = await station.RunAsync("pwd");
         string settings = $"""
             export NUGET_PACKAGES='{home}/nuget' NuGetAudit=false MSBUILDDISABLENODEREUSE=1 RunAnalyzers=false
-            export ContainerBaseImage=localhost:5001/aspnet:10
+            export ContainerBaseImage=localhost:5001/aspnet:11
             """;
 
         // The workstation has no network, so the restore runs outside. Its cache links to all packages but Kapell's own.

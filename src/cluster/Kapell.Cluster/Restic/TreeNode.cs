@@ -47,7 +47,7 @@ internal sealed record TreeNode(FileMetadata Metadata, IReadOnlyList<ExtendedAtt
             bool isText = Rune.DecodeFromUtf8(name, out Rune rune, out used) == OperationStatus.Done;
             if (isText && rune.Value is >= ' ' and not ('"' or '\\'))
             {
-                text.Append(rune.ToString());
+                text.Append(rune);
                 continue;
             }
 

@@ -36,7 +36,7 @@ internal sealed partial class TrafficCommand(IReadOnlyList<string> args, TimePro
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteAsync(flags.Help());
+            output.Write(flags.Help());
             return 0;
         }
 

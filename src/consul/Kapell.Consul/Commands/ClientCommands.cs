@@ -52,7 +52,7 @@ internal static class ClientCommands
             using Invocation run = new(command, args[command.Words.Length..], terminal, ending.Token);
             if (run.Help is { } help)
             {
-                await terminal.Out.WriteAsync(help);
+                terminal.Out.Write(help);
                 return 0;
             }
 
@@ -66,7 +66,7 @@ internal static class ClientCommands
         }
         catch (Exception e) when (MessageOf(e, command) is { } message)
         {
-            await terminal.Error.WriteLineAsync(VisibleText.Of(message));
+            terminal.Error.WriteLine(VisibleText.Of(message));
             return command.FailureCode;
         }
     }

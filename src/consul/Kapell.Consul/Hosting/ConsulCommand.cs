@@ -58,14 +58,14 @@ public static class ConsulCommand
         {
             if (args is ["version" or "-version" or "--version" or "-v"])
             {
-                await console.Out.WriteLineAsync($"Consul v{MemberTable.Version}\nKapell's agent for Consul's clients; see kapell version");
+                console.Out.WriteLine($"Consul v{MemberTable.Version}\nKapell's agent for Consul's clients; see kapell version");
                 return 0;
             }
 
             if (args is ["version", "-format=json"] or ["version", "-format", "json"])
             {
                 JsonObject version = new() { ["Version"] = MemberTable.Version, ["Revision"] = "kapell", ["Prerelease"] = "" };
-                await console.Out.WriteLineAsync(version.ToString());
+                console.Out.WriteLine(version.ToString());
                 return 0;
             }
 
@@ -77,7 +77,7 @@ public static class ConsulCommand
             AgentFlags flags = new([.. args.Skip(1)]);
             if (flags.Help is { } help)
             {
-                await console.Out.WriteLineAsync(help);
+                console.Out.WriteLine(help);
                 return 0;
             }
 
@@ -92,7 +92,7 @@ public static class ConsulCommand
             or ConsulException
             or CryptographicException)
         {
-            await console.Error.WriteLineAsync(
+            console.Error.WriteLine(
                 VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
             return e switch
             {

@@ -29,7 +29,7 @@ public static class MemberCommand
     {
         if (args.Count == 0 || args[0] is "help" or "--help" or "-h")
         {
-            await output.WriteLineAsync(Usage).ConfigureAwait(false);
+            output.WriteLine(Usage);
             return 0;
         }
 
@@ -55,7 +55,7 @@ public static class MemberCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help()).ConfigureAwait(false);
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -80,7 +80,7 @@ public static class MemberCommand
         {
             string reason = e is RpcException refusal
                 ? $"{refusal.Status.Detail}\n  next: name old and new members in --endpoints, and give root's credentials" : e.Message;
-            await output.WriteLineAsync($"failed: {reason}").ConfigureAwait(false);
+            output.WriteLine($"failed: {reason}");
             return Failed;
         }
     }
@@ -99,7 +99,7 @@ public static class MemberCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help()).ConfigureAwait(false);
+            output.WriteLine(flags.Help());
             return 0;
         }
 
@@ -115,9 +115,9 @@ public static class MemberCommand
         catch (Exception e) when (e is RpcException or TimeoutException or InvalidDataException)
         {
             string reason = e is RpcException { Status.Detail: var detail } ? detail : e.Message;
-            await output.WriteLineAsync(
+            output.WriteLine(
                 $"failed: {reason}\n  next: does a member of the store run at {string.Join(" or ", endpoints.Value)}? --endpoints names "
-                    + $"others").ConfigureAwait(false);
+                    + $"others");
             return Failed;
         }
     }

@@ -24,9 +24,8 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
                     .ConfigureAwait(false));
                 if (plan.Step is ReplacementStep.Done or ReplacementStep.Refused)
                 {
-                    await output.WriteLineAsync(
-                        plan.Step == ReplacementStep.Done ? "replaced: " + Describe(members) : "refused: " + plan.Words)
-                        .ConfigureAwait(false);
+                    output.WriteLine(
+                        plan.Step == ReplacementStep.Done ? "replaced: " + Describe(members) : "refused: " + plan.Words);
                     return plan.Step == ReplacementStep.Done;
                 }
 
@@ -54,15 +53,15 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
         {
             case ReplacementStep.Add:
                 Member added = await cluster.AddLearnerAsync(wish.PeerUrls, wish.Dead, cancellation).ConfigureAwait(false);
-                await output.WriteLineAsync($"added member {ReplacementPlan.Hex(added.ID)} as a learner").ConfigureAwait(false);
+                output.WriteLine($"added member {ReplacementPlan.Hex(added.ID)} as a learner");
                 break;
             case ReplacementStep.Promote:
                 await cluster.PromoteAsync(Fresh(members).ID, cancellation).ConfigureAwait(false);
-                await output.WriteLineAsync($"member {ReplacementPlan.Hex(Fresh(members).ID)} votes").ConfigureAwait(false);
+                output.WriteLine($"member {ReplacementPlan.Hex(Fresh(members).ID)} votes");
                 break;
             case ReplacementStep.Remove:
                 await cluster.RemoveAsync(wish.Dead, cancellation).ConfigureAwait(false);
-                await output.WriteLineAsync($"member {ReplacementPlan.Hex(wish.Dead)} is removed for good").ConfigureAwait(false);
+                output.WriteLine($"member {ReplacementPlan.Hex(wish.Dead)} is removed for good");
                 break;
         }
     }

@@ -34,7 +34,7 @@ internal static class GatewayCommand
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments is not ["start"])
         {
-            await console.Out.WriteLineAsync(flags.Help());
+            console.Out.WriteLine(flags.Help());
             return flags.HelpWanted ? 0 : 1;
         }
 
@@ -58,7 +58,7 @@ internal static class GatewayCommand
         }
         catch (Exception e) when (e is FlagException or IOException or SocketException)
         {
-            await console.Error.WriteLineAsync($"etcd gateway: {e.Message}");
+            console.Error.WriteLine($"etcd gateway: {e.Message}");
             return 1;
         }
     }

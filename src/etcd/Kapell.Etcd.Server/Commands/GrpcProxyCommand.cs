@@ -42,7 +42,7 @@ internal static class GrpcProxyCommand
             GrpcProxyOptions options = flags.Parse(args);
             if (flags.HelpWanted)
             {
-                await console.Out.WriteLineAsync(flags.Help());
+                console.Out.WriteLine(flags.Help());
                 return 0;
             }
 
@@ -56,7 +56,7 @@ internal static class GrpcProxyCommand
         }
         catch (Exception e) when (e is FlagException or IOException or UnauthorizedAccessException)
         {
-            await console.Error.WriteLineAsync($"etcd grpc-proxy: {e.Message}");
+            console.Error.WriteLine($"etcd grpc-proxy: {e.Message}");
             return 1;
         }
     }

@@ -24,7 +24,7 @@ internal sealed class ConstrainedImpersonation(IAuthorizer access)
             string node = wanted.Name[RemovedNodes.NodePrefix.Length..];
             bool runsThere = ServiceAccountTokens.AccountOf(caller.Name) is not null
                 && caller.Extra.GetValueOrDefault(ServiceAccountTokens.NodeNameExtra) is [string own] && own == node;
-            return isNameOnly && !Names.IsDns1123Subdomain(node).Any()
+            return isNameOnly && Names.IsDns1123Subdomain(node).Count == 0
                 && ((runsThere && await AllowsAsync("associated-node", request, [Identity("nodes", "*")], cancellation))
                     || await AllowsAsync("arbitrary-node", request, [Identity("nodes", node)], cancellation)) ? ["system:nodes"] : null;
         }

@@ -34,7 +34,7 @@ public static class ApiServerCommand
             flags.Set.Parse(args);
             if (flags.Common.Answer is { } answer)
             {
-                await output.WriteAsync(answer);
+                output.Write(answer);
                 return 0;
             }
 
@@ -48,7 +48,7 @@ public static class ApiServerCommand
         }
         catch (FlagException e)
         {
-            await output.WriteLineAsync($"kube-apiserver: {e.Message}; see --help");
+            output.WriteLine($"kube-apiserver: {e.Message}; see --help");
             return 1;
         }
 
@@ -66,7 +66,7 @@ public static class ApiServerCommand
         }
         catch (FlagException e)
         {
-            await output.WriteLineAsync($"kube-apiserver: {e.Message}");
+            output.WriteLine($"kube-apiserver: {e.Message}");
             return 1;
         }
         catch (IOException e)
@@ -75,13 +75,13 @@ public static class ApiServerCommand
                 ? $"address {options.BindAddress}:{options.SecurePort} is in use: stop the program that has it, or choose another "
                     + $"--secure-port"
                 : $"{e.Message.TrimEnd('.')}; check the files given on the command line";
-            await output.WriteLineAsync("kube-apiserver: " + hint);
+            output.WriteLine("kube-apiserver: " + hint);
             return 1;
         }
         catch (Exception e) when (e is InvalidOperationException or System.Security.Cryptography.CryptographicException or ArgumentException
             or UnauthorizedAccessException or FormatException)
         {
-            await output.WriteLineAsync($"kube-apiserver: {e.Message}; check the files and addresses given on the command line");
+            output.WriteLine($"kube-apiserver: {e.Message}; check the files and addresses given on the command line");
             return 1;
         }
     }

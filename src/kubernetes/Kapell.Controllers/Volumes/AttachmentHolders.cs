@@ -38,7 +38,7 @@ internal sealed class AttachmentHolders
             ?? (_lastByDisk.TryGetValue(disk, out string? last) && last != attachment ? await ReadAsync(last, cancellation) : null);
         if (holder is null)
         {
-            foreach (string deleted in _lastByDisk.Keys.Where(other => !_volumes.Store.ByIndex(ByDisk, other).Any()))
+            foreach (string deleted in _lastByDisk.Keys.Where(other => _volumes.Store.ByIndex(ByDisk, other).Count == 0))
             {
                 _lastByDisk.Remove(deleted);
             }

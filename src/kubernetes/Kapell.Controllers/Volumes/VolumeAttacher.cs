@@ -71,7 +71,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         _nodes.AddHandler(new InformerHandler
         {
             // A node may have registered again, or lists a volume that was detached while no controller ran.
-            OnAdded = n => AddNode(Listed(n).Count > 0 || _attachments.Store.ByIndex(ByNode, n.Name).Any() ? n.Name : ""),
+            OnAdded = n => AddNode(Listed(n).Count > 0 || _attachments.Store.ByIndex(ByNode, n.Name).Count > 0 ? n.Name : ""),
             OnUpdated = (old, now) => AddNode(Listed(old).SetEquals(Listed(now)) && InUse(old).SetEquals(InUse(now)) ? "" : now.Name),
         });
         _attachments.AddHandler(InformerHandler.ForAll(a => AddNode(a.Spec.Text("nodeName"))));

@@ -21,7 +21,7 @@ public static class KubeletCommand
             return await RunAsync(args, NodeHost.Machine, time, seed, logs, output, stopping);
         }
 
-        await output.WriteLineAsync("kubelet: containers need Linux; for nodes without them: kapell simulated-nodes");
+        output.WriteLine("kubelet: containers need Linux; for nodes without them: kapell simulated-nodes");
         return 1;
     }
 
@@ -41,7 +41,7 @@ public static class KubeletCommand
             KubeletOptions options = flags.Parse(args);
             if ((flags.HelpWanted ? flags.Help() : flags.Common.Answer) is { } answer)
             {
-                await output.WriteAsync(answer);
+                output.Write(answer);
                 return 0;
             }
 
@@ -56,11 +56,11 @@ public static class KubeletCommand
         }
         catch (FlagException e)
         {
-            await output.WriteLineAsync($"kubelet: {e.Message}; see kubelet --help");
+            output.WriteLine($"kubelet: {e.Message}; see kubelet --help");
         }
         catch (Exception e) when (e is KubeconfigException or KubeletStartException or IOException or UnauthorizedAccessException)
         {
-            await output.WriteLineAsync("kubelet: " + e.Message);
+            output.WriteLine("kubelet: " + e.Message);
         }
 
         return 1;

@@ -24,7 +24,7 @@ public static class DnsCommand
         {
             if (!flags.Parse(args))
             {
-                await output.WriteAsync(flags.Help());
+                output.Write(flags.Help());
                 return 0;
             }
 
@@ -41,13 +41,13 @@ public static class DnsCommand
         }
         catch (SocketException e)
         {
-            await output.WriteLineAsync(
+            output.WriteLine(
                 $"kapell dns: {flags.Options().Address}: {e.Message}\n  next: choose another with --bind-address or --port");
             return 2;
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or IOException)
         {
-            await output.WriteLineAsync($"kapell dns: {e.Message}\n  next: kapell dns --help");
+            output.WriteLine($"kapell dns: {e.Message}\n  next: kapell dns --help");
             return 2;
         }
     }

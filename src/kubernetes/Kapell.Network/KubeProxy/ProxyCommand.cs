@@ -69,7 +69,7 @@ public static class ProxyCommand
         {
             if (!flags.Parse(args))
             {
-                await output.WriteAsync(flags.Common.Answer);
+                output.Write(flags.Common.Answer);
                 return 0;
             }
 
@@ -144,7 +144,7 @@ public static class ProxyCommand
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or RulesetException)
         {
-            await output.WriteLineAsync($"kapell proxy: {e.Message}\n  next: kapell proxy --help");
+            output.WriteLine($"kapell proxy: {e.Message}\n  next: kapell proxy --help");
             return 2;
         }
     }

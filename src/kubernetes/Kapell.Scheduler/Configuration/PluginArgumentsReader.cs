@@ -54,7 +54,7 @@ internal static class PluginArgumentsReader
             IgnorePreferredTermsOfExistingPods = args.Bool("ignorePreferredTermsOfExistingPods", absent: false),
         },
         "PodTopologySpread" => known with { SpreadConstraints = Spread(args) },
-        "VolumeBinding" when args.Objects("shape").Any() =>
+        "VolumeBinding" when args.Objects("shape").Count > 0 =>
             throw args.Wrong("shape", "cannot be chosen: nodes are not scored by their free storage", "remove the points"),
         "VolumeBinding" => known with { VolumeBindTimeout = TimeSpan.FromSeconds(args.Int("bindTimeoutSeconds", 600, 0, int.MaxValue)) },
         "DynamicResources" => known with

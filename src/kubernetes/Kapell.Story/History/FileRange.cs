@@ -34,7 +34,7 @@ internal readonly record struct FileRange(int First, int Last)
 
         // A clock that was slow passes the moment in a jump as long as its fall. One that was fast, and is set right, runs through it.
         int nearest = Array.LastIndexOf(blocks, blocks.Where(b => b.At <= moment).Max());
-        TimeSpan fall = blocks[nearest].At - blocks[nearest..(latest + 1)].Min().At;
+        TimeSpan fall = blocks[nearest].At - blocks.Take(nearest..(latest + 1)).Min().At;
         TimeSpan step = (latest + 1 < blocks.Length ? blocks[latest + 1].At : now) - blocks[latest].At;
         return blocks[step < fall ? latest : nearest].File;
     }

@@ -63,7 +63,7 @@ public sealed partial class GatewayTests
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         using StringContent nothing = new("{}");
         using HttpResponseMessage response = await store.Http.PostAsync("/v3/maintenance/status", nothing, Cancellation);
-        JsonElement status = JsonDocument.Parse(await response.Content.ReadAsStringAsync(Cancellation)).RootElement;
+        JsonElement status = JsonElement.Parse(await response.Content.ReadAsStringAsync(Cancellation));
         foreach (string field in new[] { "version", "dbSize", "leader", "raftIndex", "raftTerm", "raftAppliedIndex", "dbSizeInUse" })
         {
             Assert.True(status.TryGetProperty(field, out _), $"{kind} says no {field}: {status}");

@@ -37,7 +37,7 @@ public sealed class LogCommandTests
         store.Process.Kill();
 
         List<JsonElement> records = [.. (await RunAsync(["--data-dir", store.Process.DataDirectory, "-w", "json", "--from", "3"]))
-            .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static l => JsonDocument.Parse(l).RootElement)];
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static l => JsonElement.Parse(l))];
         List<JsonElement> entries = [.. records.Where(static r => r.GetProperty("record").GetString() == "entry")];
         Assert.All(entries, static e => Assert.True(e.GetProperty("index").GetUInt64() >= 3));
         JsonElement put = entries.Single(static e => e.GetProperty("command").GetString() == "Put");

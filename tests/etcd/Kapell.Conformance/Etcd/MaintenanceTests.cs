@@ -135,10 +135,10 @@ public sealed class MaintenanceTests(StorePair stores)
         StoreClient store = await stores.ClientAsync(kind);
         (HttpStatusCode status, string body) = await store.HttpGetAsync("/health");
         Assert.Equal(HttpStatusCode.OK, status);
-        Assert.Equal("true", JsonDocument.Parse(body).RootElement.GetProperty("health").GetString());
+        Assert.Equal("true", JsonElement.Parse(body).GetProperty("health").GetString());
         (status, body) = await store.HttpGetAsync("/version");
         Assert.Equal(HttpStatusCode.OK, status);
-        JsonElement version = JsonDocument.Parse(body).RootElement;
+        JsonElement version = JsonElement.Parse(body);
         Assert.Equal((await store.StatusAsync()).Version, version.GetProperty("etcdserver").GetString());
         Assert.Matches(@"^3\.\d+\.0$", version.GetProperty("etcdcluster").GetString());
         using HttpRequestMessage post = new(HttpMethod.Post, "/health");

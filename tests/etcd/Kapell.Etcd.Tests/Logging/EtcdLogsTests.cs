@@ -20,7 +20,7 @@ public sealed class EtcdLogsTests
         logs.CreateLogger("etcd").Log(
             LogLevel.Warning, new EventId(1, "Said"), new Dictionary<string, object?> { ["MemberId"] = "8e9e", ["{OriginalFormat}"] = "x" },
             null, static (_, _) => "it is \"so\"");
-        JsonElement line = JsonDocument.Parse(error.ToString()).RootElement;
+        JsonElement line = JsonElement.Parse(error.ToString());
         Assert.Equal(
             ("warn", "2026-01-31T12:00:00.000000Z", "etcd/Said", "it is \"so\"", "8e9e"),
             (line.GetProperty("level").GetString(), line.GetProperty("ts").GetString(), line.GetProperty("caller").GetString(),

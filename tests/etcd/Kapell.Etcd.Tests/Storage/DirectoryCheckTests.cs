@@ -43,7 +43,7 @@ public sealed class DirectoryCheckTests : IDisposable
 
         (code, said) = await VerifyAsync("-w", "json");
         Assert.Equal(0, code);
-        JsonElement json = JsonDocument.Parse(said).RootElement;
+        JsonElement json = JsonElement.Parse(said);
         Assert.True(json.GetProperty("whole").GetBoolean());
         Assert.Equal((hash, 6UL), (json.GetProperty("hash").GetUInt32(), json.GetProperty("lastEntry").GetUInt64()));
         Assert.Equal(before, Files());
@@ -77,7 +77,7 @@ public sealed class DirectoryCheckTests : IDisposable
         File.Copy(Path.Combine(_root, "kept"), Checkpoint);
         (code, said) = await VerifyAsync("--write-out=json");
         Assert.Equal(1, code);
-        JsonElement fault = Assert.Single(JsonDocument.Parse(said).RootElement.GetProperty("faults").EnumerateArray());
+        JsonElement fault = Assert.Single(JsonElement.Parse(said).GetProperty("faults").EnumerateArray());
         Assert.EndsWith(CheckpointFile.NameOf(2), fault.GetProperty("file").GetString(), StringComparison.Ordinal);
         Assert.True(fault.GetProperty("offset").GetInt64() > 0);
         Assert.StartsWith("the member can start from another checkpoint", fault.GetProperty("next").GetString(), StringComparison.Ordinal);

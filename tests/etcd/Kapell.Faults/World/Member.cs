@@ -237,5 +237,5 @@ internal sealed class Member : IDisposable
 internal static class Programs
 {
     public static string Kapell { get; } = Path.GetFullPath(Path.Combine(
-        AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net10.0", "kapell"));
+        AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net11.0", "kapell"));
 }

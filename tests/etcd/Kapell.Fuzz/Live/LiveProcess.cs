@@ -17,7 +17,7 @@ internal sealed class LiveProcess : IDisposable
     {
         (Clear, Tls, Peer) = (port, port + 1, port + 2);
         string program = Path.GetFullPath(Path.Combine(
-            AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net10.0", "kapell"));
+            AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net11.0", "kapell"));
         string args = string.Create(CultureInfo.InvariantCulture,
             $"etcd --name fuzz --data-dir {_directory}/data --listen-client-urls http://127.0.0.1:{Clear},https://127.0.0.1:{Tls} "
             + $"--advertise-client-urls http://127.0.0.1:{Clear} --listen-peer-urls http://127.0.0.1:{Peer} --initial-advertise-peer-urls "

@@ -84,7 +84,7 @@ internal sealed class ChaosCluster : IAsyncDisposable
 
     /// <summary>The path of the kapell executable that was built with this test.</summary>
     public static string Built =>
-        Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net10.0",
+        Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "../../../../../..", "src", "Kapell", "bin", "Release", "net11.0",
             "kapell"));
 
     public int Nodes { get; }

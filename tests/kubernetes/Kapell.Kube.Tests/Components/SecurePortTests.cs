@@ -81,7 +81,7 @@ public sealed class SecurePortTests : IDisposable
     /// <summary>Fakes an API server that accepts the token <c>good</c>, whose user may read metrics.</summary>
     private static HttpResponseMessage Answer(HttpRequestMessage request, string body)
     {
-        JsonElement spec = JsonDocument.Parse(body).RootElement.Get("spec");
+        JsonElement spec = JsonElement.Parse(body).Get("spec");
         string status = request.RequestUri!.AbsolutePath.EndsWith("/tokenreviews", StringComparison.Ordinal)
             ? spec.Text("token") == "good" ? """{"authenticated":true,"user":{"username":"prometheus"}}""" : "{}"
             : spec.Text("user") == "prometheus" && spec.Get("nonResourceAttributes").Text("path").Length > 0 ? """{"allowed":true}"""

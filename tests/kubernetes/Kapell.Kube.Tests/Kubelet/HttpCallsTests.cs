@@ -26,7 +26,7 @@ public sealed class HttpCallsTests
         server.Start();
         int port = ((IPEndPoint)server.LocalEndpoint).Port;
         Task serving = ServeAsync(server);
-        JsonElement get = JsonDocument.Parse($$"""{"path":"{{path}}"}""").RootElement;
+        JsonElement get = JsonElement.Parse($$"""{"path":"{{path}}"}""");
         HandlerResult result = await HttpCalls.GetAsync(hook ? HandlerUse.Hook : HandlerUse.Probe, get, "127.0.0.1", port,
             TestContext.Current.CancellationToken);
         Assert.Equal((success, warning), (result.Success, result.Warning));

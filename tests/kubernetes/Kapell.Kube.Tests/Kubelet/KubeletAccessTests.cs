@@ -72,7 +72,7 @@ public sealed class KubeletAccessTests
     private KubeClient Client() => new(new RestConfig { Server = new Uri("http://127.0.0.1:1") }, new FakeServer((request, body) =>
     {
         _asked.Add(request.RequestUri!.AbsolutePath);
-        JsonElement spec = JsonDocument.Parse(body).RootElement.Get("spec");
+        JsonElement spec = JsonElement.Parse(body).Get("spec");
         string status = request.RequestUri.AbsolutePath.EndsWith("/tokenreviews", StringComparison.Ordinal)
             ? spec.Text("token") == "good"
                 ? """{"authenticated":true,"user":{"username":"system:serviceaccount:m:p","uid":"u7","groups":["a"],"extra":{"pod":["web"]}}}"""

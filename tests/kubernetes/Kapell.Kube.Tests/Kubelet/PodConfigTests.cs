@@ -97,11 +97,11 @@ public sealed class PodConfigTests
     public void A_condition_that_becomes_true_clears_its_old_reason()
     {
         Pod pod = PodFixtures.Pod("""{"containers":[{"name":"a","image":"busybox"}]}""", metadata: ""","generation":3""");
-        JsonElement status = JsonDocument.Parse(PodStatusBuilder.Build(pod, new StatusInputs
+        JsonElement status = JsonElement.Parse(PodStatusBuilder.Build(pod, new StatusInputs
         {
             Runtime = PodFixtures.Runtime(PodFixtures.Running("a")), Verdicts = PodFixtures.NoVerdict, Now = PodFixtures.Now,
             StartedAt = PodFixtures.Now,
-        }).ToJsonString()).RootElement;
+        }).ToJsonString());
         JsonElement ready = status.Items("conditions").Single(c => c.Text("type") == "Ready");
         Assert.Equal("True", ready.Text("status"));
         Assert.Equal(JsonValueKind.Null, ready.GetProperty("reason").ValueKind);

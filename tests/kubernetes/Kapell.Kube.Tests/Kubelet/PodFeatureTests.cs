@@ -130,7 +130,7 @@ public sealed class PodFeatureTests
     [InlineData("""{"restartPolicy":"Never","restartPolicyRules":[{"action":"Restart","exitCodes":{"operator":"NotIn","values":[42]}}]}""",
         "Never", 1, true)]
     public void A_containers_own_rules_come_before_the_pods_policy(string container, string policy, int code, bool again) =>
-        Assert.Equal(again, ContainerRestarts.After(JsonDocument.Parse(container).RootElement, policy, code));
+        Assert.Equal(again, ContainerRestarts.After(JsonElement.Parse(container), policy, code));
 
     [Fact]
     public async Task A_container_with_its_own_rules_runs_again_in_a_pod_that_never_restarts()

@@ -36,5 +36,5 @@ internal static class PodFixtures
 
     public static ProbeVerdicts NoVerdict(string containerId) => ProbeVerdicts.None;
 
-    private static System.Text.Json.JsonElement Json(string text) => System.Text.Json.JsonDocument.Parse(text).RootElement;
+    private static System.Text.Json.JsonElement Json(string text) => System.Text.Json.JsonElement.Parse(text);
 }

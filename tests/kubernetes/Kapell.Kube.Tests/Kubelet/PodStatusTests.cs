@@ -91,7 +91,7 @@ public sealed class PodStatusTests
         Pod pod = Simple("Never");
         JsonObject ended = PodStatusBuilder.Build(pod, Inputs(Runtime(Exited("a", 3))));
         JsonObject later = PodStatusBuilder.Build(pod,
-            Inputs(RuntimePod.Nothing) with { Previous = JsonDocument.Parse(ended.ToJsonString()).RootElement });
+            Inputs(RuntimePod.Nothing) with { Previous = JsonElement.Parse(ended.ToJsonString()) });
         Assert.Equal("Failed", (string?)later["phase"]);
         Assert.True(JsonNode.DeepEquals(ended["containerStatuses"]![0]!["state"], later["containerStatuses"]![0]!["state"]),
             later.ToJsonString());

@@ -90,9 +90,9 @@ public sealed class RobustnessTests
         Assert.Equal("", monitor.Health.NotReadyMessage);
         kubelet.Node.Faults.Hang("*");
         await kubelet.Clock.UntilAsync(() => !monitor.Health.Ready);
-        JsonElement node = JsonDocument.Parse(NodeObject.Status(
+        JsonElement node = JsonElement.Parse(NodeObject.Status(
             kubelet.Services.Options, kubelet.Services.Machine, monitor.Health, kubelet.Services.RuntimeAbilities, [],
-            new HashSet<string>(), default, kubelet.Clock.GetUtcNow()).ToJsonString()).RootElement;
+            new HashSet<string>(), default, kubelet.Clock.GetUtcNow()).ToJsonString());
         JsonElement ready = node.Items("conditions").Single(c => c.Text("type") == "Ready");
         Assert.Equal(("False", "container runtime is down"), (ready.Text("status"), ready.Text("message")));
         kubelet.Node.Faults.Heal("*");

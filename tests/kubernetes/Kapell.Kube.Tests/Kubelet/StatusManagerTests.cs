@@ -35,7 +35,7 @@ public sealed class StatusManagerTests
         });
         await manager.FlushAsync(pod.Uid, TestContext.Current.CancellationToken);
         Assert.Equal(2, server.Patches.Count);
-        JsonElement status = JsonDocument.Parse(server.Patches[1]).RootElement.GetProperty("status");
+        JsonElement status = JsonElement.Parse(server.Patches[1]).GetProperty("status");
         Assert.Equal("""[{"$patch":"replace"},{"ip":"10.244.0.3"}]""", status.GetProperty("podIPs").GetRawText());
         Assert.Equal("""[{"$patch":"replace"},{"ip":"192.0.2.2"}]""", status.GetProperty("hostIPs").GetRawText());
     }

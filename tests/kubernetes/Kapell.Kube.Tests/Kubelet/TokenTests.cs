@@ -28,7 +28,7 @@ public sealed class TokenTests
             new KubeletOptions { NodeName = "n", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "" }, _ => 0);
         Pod source = PodFixtures.Pod(
             $$"""{"securityContext":{{pod}},"containers":[{"name":"a"},{"name":"b","securityContext":{{second}}}]}""");
-        JsonElement volume = JsonDocument.Parse("""{"projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}""").RootElement;
+        JsonElement volume = JsonElement.Parse("""{"projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}""");
         PayloadFile file = (await payloads.BuildAsync(source, volume, payloads.Begin(source), [],
             TestContext.Current.CancellationToken))["token"];
         Assert.Equal("token", Encoding.UTF8.GetString(file.Data));

@@ -19,7 +19,7 @@ public class KubeObjectTests
     public void Managed_fields_can_be_left_out(string json, string without)
     {
         KubeObject obj = new(Encoding.UTF8.GetBytes(json));
-        Assert.Equal(JsonDocument.Parse(without).RootElement.GetRawText(),
+        Assert.Equal(JsonElement.Parse(without).GetRawText(),
             Encoding.UTF8.GetString(obj.WithoutManagedFields().Utf8).Replace(" ", "", StringComparison.Ordinal));
         Assert.Equal(json, Encoding.UTF8.GetString(obj.Utf8));
     }

@@ -54,7 +54,7 @@ public sealed class SchemaTests
     {
         OpenApiDocuments documents = new(BuiltinSchemas.Set, BuiltinResources.All);
         string text = Encoding.UTF8.GetString(documents.V2Json.Body);
-        System.Text.Json.JsonElement definitions = System.Text.Json.JsonDocument.Parse(text).RootElement.GetProperty("definitions");
+        System.Text.Json.JsonElement definitions = System.Text.Json.JsonElement.Parse(text).GetProperty("definitions");
         foreach (string reference in text.Split("\"#/definitions/")[1..].Select(p => p[..p.IndexOf('"', StringComparison.Ordinal)])
             .Distinct())
         {

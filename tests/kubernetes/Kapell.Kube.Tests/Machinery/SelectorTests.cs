@@ -51,9 +51,9 @@ public sealed class SelectorTests
     {
         Assert.True(LabelSelector.FromJson(default).IsNothing);
         Assert.False(LabelSelector.FromJson(default).Matches(Labels));
-        Assert.True(LabelSelector.FromJson(JsonDocument.Parse("{}").RootElement).IsEverything);
+        Assert.True(LabelSelector.FromJson(JsonElement.Parse("{}")).IsEverything);
         string text = """{"matchLabels":{"app":"web"},"matchExpressions":[{"key":"tier","operator":"In","values":["front","back"]}]}""";
-        Assert.True(LabelSelector.FromJson(JsonDocument.Parse(text).RootElement).Matches(Labels));
+        Assert.True(LabelSelector.FromJson(JsonElement.Parse(text)).Matches(Labels));
     }
 
     [Theory]

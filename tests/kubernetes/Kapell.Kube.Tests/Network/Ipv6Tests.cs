@@ -133,7 +133,7 @@ public sealed class Ipv6Tests
         Assert.Equal("192.0.2.7", $"{context.Connection.RemoteIpAddress}");
     }
 
-    private static JsonElement Json(string text) => JsonDocument.Parse(text).RootElement;
+    private static JsonElement Json(string text) => JsonElement.Parse(text);
 
     private static KubeObject Node(string name, string address, string range) => YamlObject.Of($$"""
         metadata: {name: {{name}}}

@@ -107,5 +107,5 @@ public sealed class TunnelTests
             nodes.SelectMany(static n => TunnelEntries.Of(n, "10.244.0.1")).ToDictionary(static e => e, static _ => "b"), found)
             .Select(static c => c.Line);
 
-    private static JsonElement Json(string text) => JsonDocument.Parse(text).RootElement;
+    private static JsonElement Json(string text) => JsonElement.Parse(text);
 }

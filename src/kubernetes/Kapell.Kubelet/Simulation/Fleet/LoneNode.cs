@@ -26,7 +26,7 @@ public static class LoneNode
         }
         catch (Exception e) when (e is KubeconfigException or IOException or UnauthorizedAccessException)
         {
-            await output.WriteLineAsync("simulated node: " + e.Message);
+            output.WriteLine("simulated node: " + e.Message);
             return 1;
         }
     }
