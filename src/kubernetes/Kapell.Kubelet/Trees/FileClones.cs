@@ -27,7 +27,7 @@ internal sealed class FileClones(string folder) : IDisposable
 
     private SafeFileHandle Handle => ((FileStream)(_file ??= new FileDraft(Path.Combine(folder, ".clones"))).Stream).SafeFileHandle;
 
-    /// <summary>True if cloning a file takes longer than reading it. A database gets so by writing while a clone shares its blocks.</summary>
+    /// <summary>True if cloning a file is slower than reading it. A database gets so by writing while it has a clone.</summary>
     public static bool IsFragmented(SafeFileHandle file) =>
         TreeCalls.CountExtents(file) > Math.Max(FewExtents, FileCalls.StatusOf(file).Length / BytesWorthAnExtent);
 
