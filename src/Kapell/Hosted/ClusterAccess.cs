@@ -112,7 +112,7 @@ internal sealed class ClusterAccess(ClusterNamespace space, TimeProvider time, T
     {
         JsonElement file = KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(await KubeconfigAsync(cluster)), out _)!).Root;
         string Pem(string list, string field) =>
-            Encoding.ASCII.GetString(Convert.FromBase64String(file.Items(list + "s").FirstOrDefault().Get(list).Text(field)));
+            Encoding.ASCII.GetString(GoBase64.Decode(file.Items(list + "s").FirstOrDefault().Get(list).Text(field)));
         RestConfig config = new()
         {
             Server = new Uri(cluster.Object.Status.Text("endpoint")),

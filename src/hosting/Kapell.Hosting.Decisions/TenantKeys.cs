@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.Hosting.Decisions;
@@ -75,7 +76,7 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
         && Token.All(char.IsAsciiLetterOrDigit);
 
     public static string EntryOf(KubeObject secret, string name) =>
-        Encoding.UTF8.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(name)));
+        Encoding.UTF8.GetString(GoBase64.Decode(secret.Root.Get("data").Text(name)));
 
     public JsonObject ToData() => TenantObjects.SecretData(
         (CertificateName, Certificate),

@@ -310,7 +310,7 @@ public sealed class Kubeconfig
         {
             try
             {
-                return Encoding.UTF8.GetString(Convert.FromBase64String(data));
+                return Encoding.UTF8.GetString(GoBase64.Decode(data));
             }
             catch (FormatException)
             {

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client.Models;
 using Kapell.Machinery;
@@ -30,7 +31,8 @@ internal sealed class WebhookRegistrar(KubeClient client, WebhookManifests manif
             throw new InvalidOperationException($"the Secret {Secret} is not this operator's; delete it, or rename the operator");
         }
 
-        string text = Encoding.UTF8.GetString(Convert.FromBase64String(secret.Root.Get("data").Text("authorities")));
+        JsonElement data = secret.Root.Get("data");
+        string text = data.Has("authorities") ? Encoding.UTF8.GetString(data.Get("authorities").GetBytesFromBase64()) : "";
         string[] stored = text.Split(',', StringSplitOptions.RemoveEmptyEntries);
         List<string> renewed = Authorities.Renew(stored, now);
         if (!renewed.SequenceEqual(stored))

@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Core.Tokens;
@@ -80,7 +81,7 @@ internal static class ClusterFinder
             JsonNode? kubeconfig = YamlToJson.Convert(Encoding.UTF8.GetBytes(info.Root.Get("data").Text(ClusterInfo.Content)), out _);
             string data = kubeconfig is null ? ""
                 : KubeObject.From(kubeconfig).Root.Items("clusters").FirstOrDefault().Get("cluster").Text("certificate-authority-data");
-            authorities.ImportFromPem(Encoding.UTF8.GetString(Convert.FromBase64String(data)));
+            authorities.ImportFromPem(Encoding.UTF8.GetString(GoBase64.Decode(data)));
         }
         catch (Exception e) when (e is StatusException or JsonException or FormatException or CryptographicException)
         {

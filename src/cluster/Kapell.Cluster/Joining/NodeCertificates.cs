@@ -127,7 +127,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
 
             return (certificate = request.Status.Text("certificate")).Length > 0 ? null : "";
         }, stopping);
-        return Encoding.ASCII.GetString(Convert.FromBase64String(certificate));
+        return Encoding.ASCII.GetString(GoBase64.Decode(certificate));
     }
 
     private string Sheet(ECDsa key, IReadOnlyList<string> names)

@@ -40,12 +40,12 @@ internal sealed record ServerNotice(string Name, string ApiServer, string PeerUr
 
         try
         {
-            using X509Certificate2 signer = X509CertificateLoader.LoadCertificate(Convert.FromBase64String(lines[5]));
+            using X509Certificate2 signer = X509CertificateLoader.LoadCertificate(GoBase64.Decode(lines[5]));
             using ECDsa? key = signer.GetECDsaPublicKey();
             bool isServer = signer.GetNameInfo(X509NameType.SimpleName, forIssuer: false) == SignerName
                 && IsTrusted(signer, authorities, now);
             return isServer && key is not null
-                && key.VerifyData(Encoding.UTF8.GetBytes(text[..text.LastIndexOf('\n')]), Convert.FromBase64String(lines[6]),
+                && key.VerifyData(Encoding.UTF8.GetBytes(text[..text.LastIndexOf('\n')]), GoBase64.Decode(lines[6]),
                     HashAlgorithmName.SHA256)
                 ? new ServerNotice(lines[2], lines[3], lines[4]) : null;
         }

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
@@ -23,7 +24,7 @@ internal sealed class KeyHandover(ClusterLayout layout, NextKeys keys, bool dura
     public WriteNotes Give(GiveKeys step)
     {
         using ECDiffieHellman recipient = ECDiffieHellman.Create();
-        recipient.ImportSubjectPublicKeyInfo(Convert.FromBase64String(step.PublicKey), out _);
+        recipient.ImportSubjectPublicKeyInfo(GoBase64.Decode(step.PublicKey), out _);
         byte[] box = SealedBox.Seal(keys.ToJson(), recipient.PublicKey, Encoding.ASCII.GetBytes(step.Id));
         return new(step.Via, (Notes.KeysGiven + step.Server, $"{step.Id} {Convert.ToBase64String(box)}"));
     }
@@ -34,7 +35,7 @@ internal sealed class KeyHandover(ClusterLayout layout, NextKeys keys, bool dura
         {
             using ECDiffieHellman own = ECDiffieHellman.Create();
             own.ImportFromPem(File.ReadAllText(AskingKey));
-            keys.Take(SealedBox.Open(Convert.FromBase64String(step.Box), own, Encoding.ASCII.GetBytes(step.Id)));
+            keys.Take(SealedBox.Open(GoBase64.Decode(step.Box), own, Encoding.ASCII.GetBytes(step.Id)));
             File.Delete(AskingKey);
         }
         catch (Exception e) when (e is CryptographicException or FormatException or JsonException or FileNotFoundException)

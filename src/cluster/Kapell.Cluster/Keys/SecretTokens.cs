@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -27,7 +28,7 @@ internal sealed class SecretTokens(KubeClient client, ClusterLayout layout)
         {
             try
             {
-                string token = Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text("token")));
+                string token = Encoding.ASCII.GetString(GoBase64.Decode(secret.Root.Get("data").Text("token")));
                 if (IsOwnWithOtherKey(secret, token) && !await IsAcceptedAsync(token, stopping))
                 {
                     JsonObject emptied = new() { ["data"] = new JsonObject { ["token"] = null, ["ca.crt"] = null } };

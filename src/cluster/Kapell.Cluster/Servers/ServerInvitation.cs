@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Tokens;
@@ -84,7 +85,7 @@ internal static class ServerInvitation
     {
         System.Security.Cryptography.X509Certificates.CertificateRequest asked =
             System.Security.Cryptography.X509Certificates.CertificateRequest.LoadSigningRequestPem(
-            Encoding.ASCII.GetString(Convert.FromBase64String(request.Spec.Text("request"))), HashAlgorithmName.SHA256);
+            Encoding.ASCII.GetString(GoBase64.Decode(request.Spec.Text("request"))), HashAlgorithmName.SHA256);
         using ECDiffieHellman key = asked.PublicKey.GetECDiffieHellmanPublicKey()
             ?? throw new CryptographicException("the request's key is not one of an elliptic curve");
         return Convert.ToBase64String(SealedBox.Seal(state.ToJson(), key.PublicKey, Encoding.ASCII.GetBytes(request.Name)));
@@ -93,9 +94,9 @@ internal static class ServerInvitation
     public static ClusterState Open(string box, ECDsa key, string requestName)
     {
         using ECDiffieHellman own = ECDiffieHellman.Create(key.ExportParameters(includePrivateParameters: true));
-        return ClusterState.FromJson(SealedBox.Open(Convert.FromBase64String(box), own, Encoding.ASCII.GetBytes(requestName)));
+        return ClusterState.FromJson(SealedBox.Open(GoBase64.Decode(box), own, Encoding.ASCII.GetBytes(requestName)));
     }
 
     private static string Value(KubeObject secret, string key) =>
-        Encoding.UTF8.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key)));
+        Encoding.UTF8.GetString(GoBase64.Decode(secret.Root.Get("data").Text(key)));
 }

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Grpc.Core;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
@@ -262,7 +263,7 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
                 try
                 {
                     JsonElement answer = await peers.CallAsync(peer, settings.Keys.Token, TenantState.KeysPath, [], stopping);
-                    using MemoryStream box = new(Convert.FromBase64String(answer.Text("keys"))), state = new();
+                    using MemoryStream box = new(GoBase64.Decode(answer.Text("keys"))), state = new();
                     await using Stream plain = SealedFile.Read(box, settings.Keys.Phrase);
                     await plain.CopyToAsync(state, stopping);
                     if (answer.Bool("fork"))

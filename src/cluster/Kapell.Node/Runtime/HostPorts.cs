@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
@@ -47,7 +48,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
                 return null;
             }
 
-            JsonNode list = JsonNode.Parse(Encoding.UTF8.GetString(Convert.FromBase64String(cached["config"]!.ToString())))!;
+            JsonNode list = JsonNode.Parse(Encoding.UTF8.GetString(GoBase64.Decode(cached["config"]!.ToString())))!;
             JsonObject? input = list["plugins"]?.AsArray().FirstOrDefault(static p => p?["type"]?.ToString() == "portmap")?.DeepClone()
                 .AsObject();
             if (input is null)

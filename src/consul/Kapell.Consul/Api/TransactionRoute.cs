@@ -110,7 +110,7 @@ internal static class TransactionRoute
     private static Operation OfKey(Fields fields, int valueBytesMax, StrongBox<long> shown)
     {
         (string verb, string key, ulong index) = (fields.Text("Verb"), fields.Text("Key"), fields.Unsigned("Index"));
-        KeyValue content = new(fields.Unsigned("Flags"), 0, fields.Text("Session"), Convert.FromBase64String(fields.Text("Value")));
+        KeyValue content = new(fields.Unsigned("Flags"), 0, fields.Text("Session"), GoBase64.Decode(fields.Text("Value")));
         if (content.Value.Length > valueBytesMax)
         {
             throw new ConsulException($"Value for key {GoQuote.Of(key)} is too large ({content.Value.Length} > {valueBytesMax} bytes)",

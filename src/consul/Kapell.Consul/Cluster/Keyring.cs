@@ -91,7 +91,7 @@ internal sealed class Keyring
     }
 
     private SharedKey Parse(string text) => SecuritySettings.IsKey(text)
-        ? new SharedKey(Convert.FromBase64String(text), _time.GetUtcNow())
+        ? new SharedKey(GoBase64.Decode(text), _time.GetUtcNow())
         : throw new ConsulException("key size must be 16, 24 or 32 bytes");
 
     private void Save(SharedKey[] keys)

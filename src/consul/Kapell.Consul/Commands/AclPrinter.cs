@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Consul.Text;
 
 namespace Kapell.Consul.Commands;
@@ -101,7 +102,7 @@ internal sealed class AclPrinter(Invocation run, string kind)
 
         if (run.IsOn("meta"))
         {
-            Line("Hash", Convert.ToHexStringLower(Convert.FromBase64String(item.TextAt("Hash"))));
+            Line("Hash", Convert.ToHexStringLower(GoBase64.Decode(item.TextAt("Hash"))));
             Line("Create Index", item.TextAt("CreateIndex"));
             Line("Modify Index", item.TextAt("ModifyIndex"));
         }

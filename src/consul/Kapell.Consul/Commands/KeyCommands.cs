@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Consul.Remote;
 using Kapell.Consul.Text;
 
@@ -63,7 +64,7 @@ internal static class KeyCommands
             }
 
             string encoded = entry.TextAt("Value");
-            byte[] value = run.IsOn("base64") ? Encoding.ASCII.GetBytes(encoded) : Convert.FromBase64String(encoded);
+            byte[] value = run.IsOn("base64") ? Encoding.ASCII.GetBytes(encoded) : GoBase64.Decode(encoded);
             run.PrintData([.. Encoding.UTF8.GetBytes(label), .. value]);
         }
     }
@@ -80,7 +81,7 @@ internal static class KeyCommands
     {
         string key = run[0], session = Uri.EscapeDataString(run["session"]);
         byte[] value = run.Data(run[1]);
-        value = run.IsOn("base64") ? Convert.FromBase64String(Encoding.ASCII.GetString(value)) : value;
+        value = run.IsOn("base64") ? GoBase64.Decode(Encoding.ASCII.GetString(value)) : value;
         string? mode = Array.Find(["cas", "acquire", "release"], run.IsOn);
         ConsulException.ThrowIf(key.StartsWith('/'), $"Invalid key. Key must not begin with a '/': {key}");
         CommandException.ThrowIf(mode == "cas" && !run.Has("modify-index"), "Must specify -modify-index with -cas!");
@@ -134,7 +135,7 @@ internal static class KeyCommands
         string folder = run["prefix"].Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
         (string Key, ulong Flags, byte[] Value)[] entries = [.. Fields.Flat(Fields.Parse(run.Data(run[0])))
             .Select(static json => new Fields([json], isConfiguration: false))
-            .Select(entry => (folder + entry.Text("key"), entry.Unsigned("flags"), Convert.FromBase64String(entry.Text("value"))))];
+            .Select(entry => (folder + entry.Text("key"), entry.Unsigned("flags"), GoBase64.Decode(entry.Text("value"))))];
         foreach ((string key, ulong flags, byte[] value) in entries)
         {
             await run.Agent.SendAsync("PUT", $"{AgentClient.KeyPath(key)}?flags={flags}", value, run.Stopping);

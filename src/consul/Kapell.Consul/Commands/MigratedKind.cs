@@ -133,7 +133,7 @@ internal sealed record MigratedKind(string Title, string ListRoute, string Route
             return;
         }
 
-        byte[] value = Convert.FromBase64String(item.Body.TextAt("Value"));
+        byte[] value = GoBase64.Decode(item.Body.TextAt("Value"));
         await agent.SendAsync("PUT", $"{AgentClient.KeyPath(item.Key)}?flags={item.Body["Flags"]}", value, CancellationToken.None);
     }
 

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Consul.Http;
 using Kapell.Consul.Text;
 
@@ -116,7 +117,7 @@ internal sealed class SessionLock(AgentClient agent, string prefix, string sessi
         IEnumerable<string> holders = entries.Select(static entry => entry.TextAt("Session")).Where(static id => id.Length > 0);
         if (limit > 1)
         {
-            JsonNode semaphore = JsonNode.Parse(Convert.FromBase64String(key.TextAt("Value")))!;
+            JsonNode semaphore = JsonNode.Parse(GoBase64.Decode(key.TextAt("Value")))!;
             int? stored = (int?)semaphore["Limit"];
             ConsulException.ThrowIf(stored != limit, $"semaphore limit conflict (lock: {stored}, local: {limit})");
             holders = holders.Where(id => semaphore["Holders"]?[id] is not null).Distinct();

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Base;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc.Auth;
@@ -76,7 +77,7 @@ internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
     private static bool TryHash(string text, out byte[] hash)
     {
         hash = new byte[text.Length];
-        bool good = Convert.TryFromBase64String(text, hash, out int bytes);
+        bool good = GoBase64.TryDecode(text, hash, out int bytes);
         hash = hash[..bytes];
         return good;
     }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using System.Text;
 using Grpc.Core;
+using Kapell.Base;
 using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
@@ -88,7 +89,7 @@ internal static class GrpcHeaders
                 if (name.EndsWith(Metadata.BinaryHeaderSuffix, StringComparison.Ordinal))
                 {
                     string padded = header.ValueText.PadRight((header.ValueText.Length + 3) / 4 * 4, '=');
-                    metadata.Add(name, Convert.FromBase64String(padded));
+                    metadata.Add(name, GoBase64.Decode(padded));
                 }
                 else
                 {

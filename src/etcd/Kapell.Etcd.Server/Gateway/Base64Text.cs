@@ -1,4 +1,5 @@
 using System.Buffers;
+using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Gateway;
 
@@ -28,7 +29,7 @@ internal static class Base64Text
         }
 
         bytes = new byte[plain.Length / 4 * 3];
-        if (!Convert.TryFromBase64String(plain, bytes, out int length))
+        if (!GoBase64.TryDecode(plain, bytes, out int length))
         {
             return false;
         }

@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Net.Sockets;
 using System.Text.Json;
 using Google.Protobuf;
+using Kapell.Base;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
@@ -247,7 +248,7 @@ internal sealed class PeerServer : IAsyncDisposable
     {
         try
         {
-            byte[] encoded = Convert.FromBase64String(context.Request.Headers["X-Kapell-Message"].ToString());
+            byte[] encoded = GoBase64.Decode(context.Request.Headers["X-Kapell-Message"].ToString());
             if (!RaftCodec.TryDecode(encoded, out Message? message) || message is not InstallSnapshot install || install.From != from)
             {
                 await RefuseAsync(context, 400, "the request has no valid InstallSnapshot message");

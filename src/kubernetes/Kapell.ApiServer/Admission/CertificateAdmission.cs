@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
+using Kapell.Base;
 using Kapell.Core.Certificates;
 using Kapell.Machinery;
 
@@ -52,7 +53,7 @@ internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<str
     {
         string text = request.Object("spec").Text("request");
         byte[] pem = new byte[text.Length];
-        return Convert.TryFromBase64String(text, pem, out int length)
+        return GoBase64.TryDecode(text, pem, out int length)
             && SigningRequest.TryRead(Encoding.ASCII.GetString(pem, 0, length), out SigningRequest? read, out _)
             && read!.Subject.Organizations.Contains(AuthorizerUnion.PrivilegedGroup);
     }

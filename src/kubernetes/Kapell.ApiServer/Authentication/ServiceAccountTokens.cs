@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Base;
 using Kapell.Machinery;
 using Kapell.Transport.Tokens;
 
@@ -252,7 +253,7 @@ internal sealed class ServiceAccountTokens(
     {
         string held = secret.Root.Get("data").Text("token");
         byte[] bytes = new byte[held.Length];
-        return Convert.TryFromBase64String(held, bytes, out int length) && length > 0
+        return GoBase64.TryDecode(held, bytes, out int length) && length > 0
             && System.Security.Cryptography.CryptographicOperations.FixedTimeEquals(bytes.AsSpan(0, length),
                 System.Text.Encoding.ASCII.GetBytes(token));
     }

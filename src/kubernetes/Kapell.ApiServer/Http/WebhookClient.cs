@@ -125,7 +125,7 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
         try
         {
             return bundle.Length == 0 ? new()
-                : TrustAnchors.FromPem(System.Text.Encoding.ASCII.GetString(Convert.FromBase64String(bundle))).Configure(new());
+                : TrustAnchors.FromPem(System.Text.Encoding.ASCII.GetString(GoBase64.Decode(bundle))).Configure(new());
         }
         catch (Exception e) when (e is FormatException or CryptographicException or ArgumentException)
         {

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Numerics;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 
 namespace Kapell.ApiServer.ServiceAllocation;
 
@@ -147,7 +148,7 @@ internal sealed class AllocationRange
 
     public static byte[] BitsOf(JsonObject record)
     {
-        byte[] bigEndian = record["data"]?.GetValue<string>() is { Length: > 0 } text ? Convert.FromBase64String(text) : [];
+        byte[] bigEndian = record["data"]?.GetValue<string>() is { Length: > 0 } text ? GoBase64.Decode(text) : [];
         Array.Reverse(bigEndian);
         return bigEndian;
     }

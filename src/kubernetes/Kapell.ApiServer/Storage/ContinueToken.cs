@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
@@ -25,7 +26,7 @@ internal readonly record struct ContinueToken(long Revision, string StartKey)
         try
         {
             string base64 = token.Replace('-', '+').Replace('_', '/');
-            byte[] bytes = Convert.FromBase64String(base64.PadRight((base64.Length + 3) / 4 * 4, '='));
+            byte[] bytes = GoBase64.Decode(base64.PadRight((base64.Length + 3) / 4 * 4, '='));
             json = JsonDocument.Parse(bytes).RootElement;
             (version, start) = (json.Text("v"), json.Text("start"));
         }

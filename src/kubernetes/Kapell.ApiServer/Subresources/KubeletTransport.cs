@@ -210,7 +210,7 @@ internal sealed class KubeletTransport : IDisposable
         }
         else if (target.Bundle.Length > 0)
         {
-            TrustAnchors.FromPem(Encoding.ASCII.GetString(Convert.FromBase64String(target.Bundle))).Configure(options);
+            TrustAnchors.FromPem(Encoding.ASCII.GetString(GoBase64.Decode(target.Bundle))).Configure(options);
         }
 
         return options;

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using Kapell.Base;
 using Kapell.Cel.Costs;
 using Kapell.Cel.Values;
 
@@ -43,5 +44,5 @@ internal static class StoredOnly
         new(signature, run, cost) { IsStoredOnly = true };
 
     private static byte[] DecodeBase64(string text) =>
-        Base64.IsValid(text) ? Convert.FromBase64String(text) : throw new CelException("illegal base64 data");
+        Base64.IsValid(text) ? GoBase64.Decode(text) : throw new CelException("illegal base64 data");
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Machinery;
 using Kapell.Machinery.Structural;
 
@@ -132,7 +133,7 @@ public static class JsonValues
         "date" when DateTimeOffset.TryParseExact(text, "yyyy-MM-dd", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
             out DateTimeOffset day) => day,
         "duration" when CelDuration.ParseField(text) is { } duration => duration,
-        "byte" when Convert.TryFromBase64String(text, new byte[text.Length], out _) => Convert.FromBase64String(text),
+        "byte" when GoBase64.TryDecode(text, new byte[text.Length], out _) => GoBase64.Decode(text),
         _ => text,
     };
 

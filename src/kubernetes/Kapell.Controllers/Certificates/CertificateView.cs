@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Core.Certificates;
 using Kapell.Machinery;
 
@@ -29,6 +30,6 @@ internal static class CertificateView
     public static string Decoded(string base64)
     {
         byte[] bytes = new byte[base64.Length];
-        return Convert.TryFromBase64String(base64, bytes, out int length) ? Encoding.ASCII.GetString(bytes, 0, length) : "";
+        return GoBase64.TryDecode(base64, bytes, out int length) ? Encoding.ASCII.GetString(bytes, 0, length) : "";
     }
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.Core.Tokens;
@@ -71,7 +72,7 @@ public sealed record BootstrapToken(string Id, string Secret)
     private static string Value(KubeObject secret, string key)
     {
         byte[] buffer = new byte[ValueMax];
-        return Convert.TryFromBase64String(secret.Root.Get("data").Text(key), buffer, out int length)
+        return GoBase64.TryDecode(secret.Root.Get("data").Text(key), buffer, out int length)
             ? Encoding.UTF8.GetString(buffer, 0, length) : "";
     }
 

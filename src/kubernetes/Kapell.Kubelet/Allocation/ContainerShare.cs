@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Google.Protobuf;
+using Kapell.Base;
 using Kapell.Kubelet.DevicePlugins.V1Beta1;
 using Kapell.Machinery;
 
@@ -21,7 +22,7 @@ internal sealed record ContainerShare(
         [
             .. json.Items("devices").Select(static d => new DeviceShare(
                 d.Text("resource"), [.. d.Texts("ids")],
-                ContainerAllocateResponse.Parser.ParseFrom(Convert.FromBase64String(d.Text("edits"))))),
+                ContainerAllocateResponse.Parser.ParseFrom(GoBase64.Decode(d.Text("edits"))))),
         ]);
     }
 

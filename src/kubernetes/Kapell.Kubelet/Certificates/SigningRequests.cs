@@ -4,6 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 
@@ -44,7 +45,7 @@ internal sealed class SigningRequests(string nodeName, IReadOnlyList<string> ser
             request = await client.GetAsync(Resources.CertificateSigningRequests, request.Key, cancellation);
         }
 
-        return (Encoding.ASCII.GetString(Convert.FromBase64String(request.Status.Text("certificate"))), key.ExportECPrivateKeyPem());
+        return (Encoding.ASCII.GetString(GoBase64.Decode(request.Status.Text("certificate"))), key.ExportECPrivateKeyPem());
     }
 
     private JsonObject Request(ECDsa key)

@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Google.Protobuf.Collections;
 using Grpc.Core;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Kubelet.Csi.V1;
 using Kapell.Kubelet.Model;
@@ -395,7 +396,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             ?? throw new VolumeException($"secret \"{ns}/{reference.Text("name")}\" not found");
         foreach ((string name, string value) in secret.Root.TextMap("data"))
         {
-            into[name] = Encoding.UTF8.GetString(Convert.FromBase64String(value));
+            into[name] = Encoding.UTF8.GetString(GoBase64.Decode(value));
         }
     }
 

@@ -1,6 +1,7 @@
 using System.IO.Enumeration;
 using System.Text;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
@@ -119,7 +120,7 @@ internal sealed class RegistryKeyring
         };
         string coded = string.Concat(Field("auth").Where(static c => !char.IsWhiteSpace(c))).Replace('-', '+').Replace('_', '/');
         byte[] both = new byte[coded.Length];
-        if (Convert.TryFromBase64String(coded.PadRight((coded.Length + 3) / 4 * 4, '='), both, out int length) && length > 0)
+        if (GoBase64.TryDecode(coded.PadRight((coded.Length + 3) / 4 * 4, '='), both, out int length) && length > 0)
         {
             string[] parts = Encoding.UTF8.GetString(both, 0, length).Split(':', 2);
             auth.Username = parts[0];

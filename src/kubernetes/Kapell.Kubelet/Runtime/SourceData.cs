@@ -1,4 +1,5 @@
 using System.Text;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 
@@ -29,14 +30,14 @@ internal sealed class SourceData(IObjectSource objects, string ns)
         Dictionary<string, byte[]> data = new(StringComparer.Ordinal);
         foreach ((string key, string value) in source.Root.Get("data").TextMap2())
         {
-            data[key] = isSecret ? Convert.FromBase64String(value) : Encoding.UTF8.GetBytes(value);
+            data[key] = isSecret ? GoBase64.Decode(value) : Encoding.UTF8.GetBytes(value);
         }
 
         if (HasBinaryData)
         {
             foreach ((string key, string value) in source.Root.Get("binaryData").TextMap2())
             {
-                data[key] = Convert.FromBase64String(value);
+                data[key] = GoBase64.Decode(value);
             }
         }
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 
@@ -39,7 +40,7 @@ internal sealed class TrustBundles(KubeClient? client, TimeProvider time)
     {
         for (int at = 0; PemEncoding.TryFind(pem.AsSpan(at), out PemFields found); at += found.Location.End.Value)
         {
-            byte[] der = Convert.FromBase64String(pem.AsSpan(at)[found.Base64Data].ToString());
+            byte[] der = GoBase64.Decode(pem.AsSpan(at)[found.Base64Data].ToString());
             yield return PemEncoding.WriteString("CERTIFICATE", der) + "\n";
         }
     }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
+using Kapell.Base;
 using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Protobuf;
@@ -111,7 +112,7 @@ internal sealed class JsonToMessage(WireWriter wire)
     {
         byte[] bytes = ArrayPool<byte>.Shared.Rent(base64.Length);
         bool isCanonical = Base64.DecodeFromUtf8(base64, bytes, out _, out int length) == OperationStatus.Done;
-        wire.Bytes(number, isCanonical ? bytes.AsSpan(0, length) : Convert.FromBase64String(Encoding.UTF8.GetString(base64)));
+        wire.Bytes(number, isCanonical ? bytes.AsSpan(0, length) : GoBase64.Decode(Encoding.UTF8.GetString(base64)));
         ArrayPool<byte>.Shared.Return(bytes);
     }
 

@@ -121,7 +121,7 @@ internal static class ExtenderReader
         string data = tls.Text(what + "Data"), file = tls.Text(what + "File");
         try
         {
-            return data.Length > 0 ? Encoding.UTF8.GetString(Convert.FromBase64String(data)) : file.Length > 0 ? File.ReadAllText(file)
+            return data.Length > 0 ? Encoding.UTF8.GetString(GoBase64.Decode(data)) : file.Length > 0 ? File.ReadAllText(file)
                 : "";
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException)

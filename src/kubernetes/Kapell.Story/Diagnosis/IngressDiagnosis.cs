@@ -67,7 +67,7 @@ internal sealed class IngressDiagnosis(Surroundings around, Wording say)
     {
         try
         {
-            string pem = Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text("tls.crt")));
+            string pem = Encoding.ASCII.GetString(GoBase64.Decode(secret.Root.Get("data").Text("tls.crt")));
             using X509Certificate2 certificate = X509Certificate2.CreateFromPem(pem);
             DateTimeOffset end = certificate.NotAfter;
             if (end < around.Now)

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
@@ -122,7 +123,7 @@ internal sealed class SettingsDiagnosis(Surroundings around, Wording say)
         Use[] variables = [.. uses.Where(static u => u.Resource == Resources.Secrets && !u.Mount.Has("subPath"))];
         foreach ((string key, string encoded) in source.Root.TextMap("data").Where(d => variables.Any(u => u.Covers(d.Key))))
         {
-            byte[] value = Convert.FromBase64String(encoded);
+            byte[] value = GoBase64.Decode(encoded);
             if (value.Length > 0 && Array.IndexOf(value, (byte)'\n') == value.Length - 1)
             {
                 return say[$"also: {key} of secret/{source.Name} ends in a newline", $"그 밖에: secret/{source.Name}의 {key} 값이 줄바꿈으로 끝납니다"];

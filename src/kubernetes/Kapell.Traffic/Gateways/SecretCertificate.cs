@@ -37,5 +37,5 @@ internal static class SecretCertificate
     }
 
     private static string Text(KubeObject secret, string key) =>
-        Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key)));
+        Encoding.ASCII.GetString(GoBase64.Decode(secret.Root.Get("data").Text(key)));
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using Kapell.Base;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
@@ -80,7 +81,7 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
         string authorization = visit.Authorization;
         byte[] login = new byte[LoginBytesMax];
         if (!authorization.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
-            || !Convert.TryFromBase64String(authorization[Scheme.Length..], login, out int length)
+            || !GoBase64.TryDecode(authorization[Scheme.Length..], login, out int length)
             || Encoding.UTF8.GetString(login, 0, length).Split(':', 2) is not [var user, var password]
             || passwords.HashOf(user) is not { } hash)
         {

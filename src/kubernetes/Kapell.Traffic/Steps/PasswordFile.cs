@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.Traffic.Steps;
@@ -27,7 +28,7 @@ internal sealed partial class PasswordFile(Dictionary<string, string> hashes)
     /// <summary>Reads a Secret of the type <c>kubernetes.io/basic-auth</c>, which has one password in the clear.</summary>
     public static PasswordFile OfLogin(KubeObject secret)
     {
-        byte[] password = Convert.FromBase64String(secret.Root.Get("data").Text("password"));
+        byte[] password = GoBase64.Decode(secret.Root.Get("data").Text("password"));
         if (password.Length == 0)
         {
             throw new FormatException($"the Secret {secret.Name} has no password");
@@ -53,7 +54,7 @@ internal sealed partial class PasswordFile(Dictionary<string, string> hashes)
 
     private static string TextOf(KubeObject secret, string key) => Decode(secret.Root.Get("data").Text(key));
 
-    private static string Decode(string data) => Encoding.UTF8.GetString(Convert.FromBase64String(data)).TrimStart('\uFEFF').Trim();
+    private static string Decode(string data) => Encoding.UTF8.GetString(GoBase64.Decode(data)).TrimStart('\uFEFF').Trim();
 
     private static PasswordFile Of(string[][] users, string refusal)
     {

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
+using Kapell.Base;
 using Kapell.Cel;
 using Kapell.Machinery;
 using Kapell.Machinery.Patches;
@@ -108,7 +109,7 @@ internal sealed class WebhookAdmission(
 
         try
         {
-            JsonObject after = JsonPatch.Apply(shown.DeepClone().AsObject(), Convert.FromBase64String(patch));
+            JsonObject after = JsonPatch.Apply(shown.DeepClone().AsObject(), GoBase64.Decode(patch));
             after = await versions.BackAsync(after, seen, request, cancellation);
             request.Object = after;
             return !JsonNode.DeepEquals(before, after);

@@ -135,7 +135,7 @@ internal sealed class EncryptionRules
             byte[] secret = new byte[64];
             // The error message must never include the secret.
             if (name.Length == 0 || name.Contains(':', StringComparison.Ordinal)
-                || !Convert.TryFromBase64String(key.Text("secret"), secret, out int length) || !KeyLengths.Contains(length))
+                || !GoBase64.TryDecode(key.Text("secret"), secret, out int length) || !KeyLengths.Contains(length))
             {
                 throw file.Wrong(at + ".keys", "every key needs a name without a colon, and a secret of 16, 24 or 32 bytes in base64");
             }

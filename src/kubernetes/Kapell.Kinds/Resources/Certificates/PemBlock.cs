@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 
 namespace Kapell.Kinds.Resources.Certificates;
 
@@ -27,7 +28,7 @@ internal sealed record PemBlock(string Label, bool HasHeaders, byte[] Bytes)
                 int headers = lines.TakeWhile(static l => l.Contains(':', StringComparison.Ordinal)).Count();
                 string data = string.Concat(lines.Skip(headers));
                 byte[] bytes = new byte[data.Length];
-                if (Convert.TryFromBase64String(data, bytes, out int length))
+                if (GoBase64.TryDecode(data, bytes, out int length))
                 {
                     yield return new PemBlock(label, headers > 0, bytes[..length]);
                 }

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Core.Certificates;
 using Kapell.Kinds.Pods;
 using Kapell.Machinery;
@@ -165,7 +166,7 @@ internal static class SigningRequestValidation
             try
             {
                 using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(
-                    Convert.FromBase64String(rest[fields.Base64Data].ToString()));
+                    GoBase64.Decode(rest[fields.Base64Data].ToString()));
             }
             catch (CryptographicException e)
             {
@@ -182,6 +183,6 @@ internal static class SigningRequestValidation
     private static string Decoded(string base64)
     {
         byte[] bytes = new byte[base64.Length];
-        return Convert.TryFromBase64String(base64, bytes, out int length) ? Encoding.ASCII.GetString(bytes, 0, length) : "";
+        return GoBase64.TryDecode(base64, bytes, out int length) ? Encoding.ASCII.GetString(bytes, 0, length) : "";
     }
 }

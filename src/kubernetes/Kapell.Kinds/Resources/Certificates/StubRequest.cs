@@ -1,6 +1,7 @@
 using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 using Kapell.Machinery;
 using EdDsa = Org.BouncyCastle.Math.EC.Rfc8032.Ed25519;
 
@@ -58,7 +59,7 @@ internal sealed class StubRequest
     {
         try
         {
-            return new StubRequest(Convert.FromBase64String(base64));
+            return new StubRequest(GoBase64.Decode(base64));
         }
         catch (Exception e) when (e is AsnContentException or FormatException)
         {

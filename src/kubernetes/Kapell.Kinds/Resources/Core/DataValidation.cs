@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
 using Kapell.Machinery.Views;
@@ -145,7 +146,7 @@ internal static class DataValidation
 
         try
         {
-            using JsonDocument document = JsonDocument.Parse(Convert.FromBase64String(base64));
+            using JsonDocument document = JsonDocument.Parse(GoBase64.Decode(base64));
             if (document.RootElement.ValueKind is not (JsonValueKind.Object or JsonValueKind.Null))
             {
                 errors.Add(FieldError.Invalid(Data.Key(key), Redacted,
