@@ -52,7 +52,7 @@ public sealed class TrustAnchors(X509Certificate2Collection anchors)
                 return false;
             }
 
-            // The exception's message reaches the caller; a false result would lose the reason.
+            // The caller finds this message in the innermost exception; a false result would lose the reason.
             string? fault = !errors.HasFlag(SslPolicyErrors.RemoteCertificateChainErrors) ? null
                 : Describe(Verify(certificate, chain?.ChainPolicy.ExtraStore, ServerUsage, Clock?.Invoke().UtcDateTime));
             if (serverName.Length > 0 ? !certificate.MatchesHostname(serverName)

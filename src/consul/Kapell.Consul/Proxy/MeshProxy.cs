@@ -143,7 +143,8 @@ internal sealed class MeshProxy
         }
         catch (Exception e) when (ProxyConnections.IsConnectionFault(e))
         {
-            Log.Failed(_warnings, $"a connection to {service}", e is OperationCanceledException ? "no answer in time" : e.Message);
+            string why = e is OperationCanceledException ? "no answer in time" : e.GetBaseException().Message;
+            Log.Failed(_warnings, $"a connection to {service}", why);
         }
         catch (Exception e)
         {

@@ -78,7 +78,7 @@ internal sealed class ProxyConnections(AgentClient agent, MeshTls tls, Prng rand
             }
             catch (Exception e) when (IsConnectionFault(e))
             {
-                faults.Add($"{host}:{port}: {e.Message}");
+                faults.Add($"{host}:{port}: {e.GetBaseException().Message}");
                 await (secured ?? Stream.Null).DisposeAsync();
             }
         }

@@ -160,7 +160,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         catch (Exception e) when (e is SocketException or IOException or TimeoutException
             or System.Security.Authentication.AuthenticationException)
         {
-            return e.Message;
+            return e.GetBaseException().Message;
         }
     }
 }

@@ -41,7 +41,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         catch (Exception e) when (ForwardedMessages.IsUnreachable(e) && !context.Response.HasStarted
             && !cancellation.IsCancellationRequested)
         {
-            throw new StatusException(Status.ServiceUnavailable($"error trying to reach service: {(e.InnerException ?? e).Message}"));
+            throw new StatusException(Status.ServiceUnavailable($"error trying to reach service: {e.GetBaseException().Message}"));
         }
     }
 
@@ -68,7 +68,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         catch (Exception e) when (ForwardedMessages.IsUnreachable(e) || e is JsonException)
         {
             throw new StatusException(
-                Status.ServiceUnavailable($"Get \"https://{target.Authority}{path}\": {(e.InnerException ?? e).Message}"));
+                Status.ServiceUnavailable($"Get \"https://{target.Authority}{path}\": {e.GetBaseException().Message}"));
         }
     }
 

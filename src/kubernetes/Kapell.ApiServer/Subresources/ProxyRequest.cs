@@ -62,7 +62,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
     }
 
     private static string Unreachable(ProxyTarget target, Exception e) =>
-        $"error dialing backend: dial tcp {target.Authority}: {(e.InnerException ?? e).Message}";
+        $"error dialing backend: dial tcp {target.Authority}: {e.GetBaseException().Message}";
 
     private static async Task DemandSuccessAsync(HttpResponseMessage response, GroupResource resource, string name,
         CancellationToken cancellation)

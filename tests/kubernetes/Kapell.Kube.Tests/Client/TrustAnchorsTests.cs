@@ -69,7 +69,7 @@ public sealed class TrustAnchorsTests
             new TrustAnchors([anchor]).Configure(new() { TargetHost = "127.0.0.1" }, name), TestContext.Current.CancellationToken));
         await near.DisposeAsync();
         await serving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        return fault is null ? null : Assert.IsType<AuthenticationException>(fault).Message;
+        return fault is null ? null : Assert.IsType<AuthenticationException>(fault).GetBaseException().Message;
     }
 
     /// <param name="usage">Null for a CA.</param>
