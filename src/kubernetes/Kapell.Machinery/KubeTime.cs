@@ -44,7 +44,7 @@ public static partial class KubeTime
         return isInRange;
     }
 
-    [GeneratedRegex(@"^(?<wall>[-0-9]{10}T[0-9:]{7,8})([.,](?<ticks>[0-9]{1,7})[0-9]*)?"
+    [GeneratedRegex(@"^(?<wall>[-0-9]{10}T(?!24)[0-9:]{7,8})([.,](?<ticks>[0-9]{1,7})[0-9]*)?"
         + @"(Z|[+-](?<hours>[01][0-9]|2[0-4]):(?<minutes>[0-5][0-9]|60))\z")]
     private static partial Regex Rfc3339();
 
@@ -61,7 +61,7 @@ public static partial class KubeTime
     private static bool TryParseUsual(string text, out DateTimeOffset time)
     {
         time = default;
-        if (text is not { Length: 20 or 27 } || text[^1] != 'Z')
+        if (text is not { Length: 20 or 27 } || text[^1] != 'Z' || text.AsSpan(11, 2) is "24") // Go knows no hour 24.
         {
             return false;
         }

@@ -58,7 +58,7 @@ internal readonly partial record struct CelTimestamp(Int128 Nanoseconds, TimeSpa
         return string.Create(CultureInfo.InvariantCulture, $"{year:D4}-{wall:MM-dd'T'HH:mm:ss}{fraction}{zone}");
     }
 
-    [GeneratedRegex(@"^(?<wall>[-0-9]{10}T[0-9:]{7,8})([.,](?<fraction>[0-9]+))?"
+    [GeneratedRegex(@"^(?<wall>[-0-9]{10}T(?!24)[0-9:]{7,8})([.,](?<fraction>[0-9]+))?"
         + @"(Z|(?<sign>[-+])(?<hours>[01][0-9]|2[0-4]):(?<minutes>[0-5][0-9]|60))\z")]
     private static partial Regex Rfc3339();
 }
