@@ -18,7 +18,7 @@ internal sealed class S3Bucket : IBucket
     private readonly S3Settings _settings;
     private readonly TimeProvider _time;
     private readonly HttpClient _http;
-    private readonly AmazonS3Client _client;
+    private readonly CompatibleClient _client;
     private readonly string _host, _bucket, _folder;
 
     /// <param name="settings">See <see cref="S3Settings"/>.</param>
@@ -42,7 +42,7 @@ internal sealed class S3Bucket : IBucket
             : new BasicAWSCredentials(id, secret);
 
         // With explicit credentials, URL, region and mode, the SDK has no reason to ask a metadata service.
-        _client = new AmazonS3Client(credentials, new AmazonS3Config
+        _client = new CompatibleClient(credentials, new AmazonS3Config
         {
             DefaultConfigurationMode = DefaultConfigurationMode.Standard,
             ServiceURL = service.ToString(),
