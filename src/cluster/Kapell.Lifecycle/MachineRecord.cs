@@ -1,8 +1,11 @@
+using System.Text.Json.Serialization;
+
 namespace Kapell.Lifecycle;
 
 /// <summary>A machine's place in its cluster: all that it must know after a crash, and while no other machine answers.</summary>
 internal sealed record MachineRecord
 {
+    [JsonRequired]
     public ClusterEpoch Epoch { get; init; } = ClusterEpoch.First;
 
     /// <summary>The etcd cluster id of the store on this disk; 0 until its member has answered.</summary>
@@ -12,9 +15,11 @@ internal sealed record MachineRecord
     public ulong Member { get; init; }
 
     /// <summary>All servers as last seen, this one included.</summary>
+    [JsonRequired]
     public IReadOnlyList<KnownServer> Servers { get; init; } = [];
 
     /// <summary>The servers from before a recovery or restore on this machine that have not come back.</summary>
+    [JsonRequired]
     public IReadOnlyList<KnownServer> Former { get; init; } = [];
 
     /// <summary>The other members for <c>--initial-cluster</c>; null on the server that began the store.</summary>
@@ -26,6 +31,7 @@ internal sealed record MachineRecord
     public string? Replaces { get; init; }
 
     /// <summary>The <see cref="StartMarks"/> of this disk, the latest first.</summary>
+    [JsonRequired]
     public IReadOnlyList<string> Marks { get; init; } = [];
 
     /// <summary>A stored start mark counts only if its revision is above this one. 0: none counts, as after a restore.</summary>
@@ -41,6 +47,7 @@ internal sealed record MachineRecord
     public string? DamagedStore { get; init; }
 
     /// <summary>The id of the last upgrade whose program this machine has tried to start.</summary>
+    [JsonRequired]
     public string TriedUpgrade { get; init; } = "";
 
     /// <summary>True if this server has, or once had, other servers.</summary>
