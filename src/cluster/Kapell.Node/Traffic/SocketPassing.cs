@@ -31,7 +31,8 @@ internal static unsafe partial class SocketPassing
         List<Socket> sockets = [];
         while (Transfer(channel, SelectMode.SelectRead, -1) is { } descriptor)
         {
-            sockets.Add(new Socket(new SafeSocketHandle(descriptor, ownsHandle: true)));
+            // The descriptor stays non-blocking. Without this setting, NetworkStream would refuse the accepted sockets.
+            sockets.Add(new Socket(new SafeSocketHandle(descriptor, ownsHandle: true)) { Blocking = true });
         }
 
         return sockets;
