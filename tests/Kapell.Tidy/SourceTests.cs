@@ -145,6 +145,12 @@ public sealed partial class SourceTests
                 .Any(l => l.Contains("Task.Delay(", StringComparison.Ordinal) && !l.Contains("Infinite", StringComparison.Ordinal)))
             .Select(Repository.Relative));
 
+    // The list of banned methods would also apply to the code that protoc generates.
+    [Fact]
+    public void Only_GoBase64_decodes_with_Convert_which_refuses_some_texts_that_Go_takes() =>
+        Assert.Equal(["GoBase64.cs"], Repository.Files("*.cs", "src")
+            .Where(static file => File.ReadAllText(file).Contains("FromBase64String(", StringComparison.Ordinal)).Select(Path.GetFileName));
+
     [Fact]
     public void No_line_is_longer_than_editorconfig_says()
     {

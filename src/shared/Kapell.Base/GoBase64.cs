@@ -9,7 +9,6 @@ public static class GoBase64
 {
     private const string Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-#pragma warning disable RS0030 // These two replace the banned methods.
     /// <summary>Returns the decoded bytes.</summary>
     /// <exception cref="FormatException">The text is not base64.</exception>
     public static byte[] Decode(string text) => Convert.FromBase64String(WithoutUnusedBits(text));
@@ -17,7 +16,6 @@ public static class GoBase64
     /// <summary>Returns false if the text is not base64, or its bytes do not fit.</summary>
     public static bool TryDecode(string text, Span<byte> bytes, out int length) =>
         Convert.TryFromBase64String(WithoutUnusedBits(text), bytes, out length);
-#pragma warning restore RS0030
 
     private static string WithoutUnusedBits(string text)
     {
