@@ -24,7 +24,7 @@ internal sealed class BackupSweep(ClusterLayout layout, TimeProvider time)
         IReadOnlyList<string> expired = await _expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name))));
         LastCopies last = new(layout, time);
         last.Note(volumes, expired);
-        HashSet<string> kept = last.Find();
+        HashSet<string> kept = [.. last.Find(), .. last.FindUnreadable()];
         foreach (string old in expired.Select(PathOf).Except(kept))
         {
             _expiry.Delete(old);

@@ -20,7 +20,8 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
     /// <param name="expired">The names of the backups that are past the retention.</param>
     public void Note(IEnumerable<string>? existing, IReadOnlyList<string> expired)
     {
-        string[] saved = [.. _backups.SelectMany(static backup => backup.Volumes.Keys).Distinct()];
+        // A volume stays noted if its only backup becomes unreadable.
+        string[] saved = [.. _backups.SelectMany(static backup => backup.Volumes.Keys).Union(ReadSeen().Select(static l => l.Volume))];
         string newest = ClusterBackup.NameAt(time.GetUtcNow());
         string? lastExpired = expired.Max(StringComparer.Ordinal);
         _seen = [.. saved.Intersect(existing ?? saved).Select(volume => (Backup: newest, Volume: volume))
@@ -39,10 +40,8 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
     /// <returns>The paths of the backups to keep.</returns>
     public HashSet<string> Find()
     {
-        IEnumerable<string> wanted = (_seen ?? ReadSeen()).Select(static line => line.Volume)
-            .Union(_backups.FirstOrDefault()?.Lacking ?? []);
         List<BackupContents?> kept = [];
-        foreach (string volume in wanted)
+        foreach (string volume in Wanted())
         {
             kept.Add(_backups.Find(backup => backup.HasFilesOf(volume)));
             kept.Add(_backups.Find(backup => backup.HasAllFilesOf(volume)));
@@ -64,6 +63,17 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
 
         return [.. kept.OfType<BackupContents>().Select(static backup => backup.File)];
     }
+
+    /// <summary>Finds the backups that cannot be read here, and may have a volume's last copy. A bucket may have them intact.</summary>
+    public IEnumerable<string> FindUnreadable() =>
+        from file in ClusterBackup.Periodic(layout.Backups, time.GetUtcNow())
+        where !_backups.Exists(backup => backup.File == file.FullName)
+        let later = _backups.FindAll(backup => string.CompareOrdinal(backup.File, file.FullName) > 0)
+        where Wanted().Any(volume => !later.Exists(backup => backup.HasAllFilesOf(volume)))
+        select file.FullName;
+
+    private IEnumerable<string> Wanted() =>
+        (_seen ?? ReadSeen()).Select(static line => line.Volume).Union(_backups.FirstOrDefault()?.Lacking ?? []);
 
     private IEnumerable<(string Backup, string Volume)> ReadSeen() =>
         (File.Exists(SeenFile) ? File.ReadAllLines(SeenFile) : []).Select(static line => line.Split(' ', 2)).Select(w => (w[0], w[^1]));

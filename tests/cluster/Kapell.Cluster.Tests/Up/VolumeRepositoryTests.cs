@@ -436,6 +436,43 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_volumes_last_backup_stays_while_it_is_unreadable_until_a_later_one_replaces_it()
+    {
+        await _server.StartAsync();
+        Write("photo", 1);
+        string last = await SaveAsync();
+        async Task AgeAsync()
+        {
+            _clock.Jump(TimeSpan.FromDays(10));
+            await SaveAsync();
+            await new BackupSweep(Layout, _clock).RunAsync(["pvc-a"], None);
+        }
+
+        void FlipBit()
+        {
+            byte[] content = File.ReadAllBytes(last);
+            content[100] ^= 1;
+            File.WriteAllBytes(last, content);
+        }
+
+        File.Delete(Path.Combine(Volume, "photo"));
+        await AgeAsync();
+        FlipBit();
+        for (int i = 0; i < 6; i++)
+        {
+            await AgeAsync();
+        }
+
+        FlipBit();
+        Assert.True(TryRestore(last, _folder.PathOf("restored")).Has("pvc-a"));
+
+        FlipBit();
+        Write("other", 1);
+        await AgeAsync();
+        Assert.False(File.Exists(last));
+    }
+
+    [Fact]
     public async Task A_jump_of_the_clock_expires_no_copy_between_the_backups_that_stay()
     {
         await _server.StartAsync();
