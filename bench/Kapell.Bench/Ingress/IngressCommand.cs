@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -13,23 +14,24 @@ using Microsoft.AspNetCore.Hosting;
 
 namespace Kapell.Bench.Ingress;
 
-/// <summary>Measures the CPU time for a request through <c>kapell ingress</c> and through Traefik, which serve the same Ingress.</summary>
+/// <summary>Measures the CPU time of <c>kapell ingress</c>, of nginx and of Traefik, which serve the same backend.</summary>
 internal static class IngressCommand
 {
-    private const string Host = "bench.test", Space = "ingress-bench";
-    private const int FirstPort = 18080, BodyBytes = 1024;
+    private const string Host = IngressLoad.Host, Space = "ingress-bench";
+    private const int FirstPort = 18080, WarmingRounds = 2, RequestsOfHandshake = 20, TriesMax = 240;
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
-        FlagSet flags = new("Kapell.Bench ingress", "Prints the CPU time of kapell ingress and of Traefik for a GET of 1 KiB.");
+        FlagSet flags = new("Kapell.Bench ingress", "Prints the CPU time of kapell ingress, nginx and Traefik for the same requests.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "kubeconfig of a cluster for tests, with the IngressClass kapell");
         FlagValue<string> address = flags.String("address", "", "an address of this machine for the backend; not a loopback address");
         FlagValue<string> kapell = flags.String("kapell", "kapell", "the kapell program");
-        FlagValue<string> traefik = flags.String("traefik", "traefik", "the traefik program");
-        FlagValue<int> clients = flags.Int("clients", 64, "number of connections, each with one request at a time");
+        FlagValue<string> nginx = flags.String("nginx", "", "the nginx program; empty leaves it out");
+        FlagValue<string> traefik = flags.String("traefik", "traefik", "the traefik program; empty leaves it out");
+        FlagValue<int> clients = flags.Int("clients", 64, "number of requests at a time");
         FlagValue<int> requests = flags.Int("requests", 20_000, "requests in each round");
         FlagValue<int> rounds = flags.Int("rounds", 5, "number of measured rounds, after two for warming up");
-        flags.Examples.Add("Kapell.Bench ingress --kubeconfig admin.conf --address 192.0.2.10");
+        flags.Examples.Add("Kapell.Bench ingress --kubeconfig admin.conf --address 192.0.2.10 --nginx /usr/sbin/nginx");
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -37,44 +39,94 @@ internal static class IngressCommand
             return 0;
         }
 
-        if (kubeconfig.Value.Length == 0 || !IPAddress.TryParse(address.Value, out IPAddress? own) || rounds.Value < 1)
+        if (kubeconfig.Value.Length == 0 || !IPAddress.TryParse(address.Value, out IPAddress? own) || rounds.Value < 1
+            || requests.Value < RequestsOfHandshake)
         {
-            throw new FlagException("--kubeconfig and --address are needed, and at least one round");
+            throw new FlagException($"--kubeconfig and --address are needed, and at least one round of {RequestsOfHandshake} requests");
         }
 
         await using WebApplication backend = Backend(own);
         await backend.StartAsync(cancellation);
-        await ApplyAsync(kubeconfig.Value, new Uri(backend.Urls.First()), cancellation);
-        string logs = Directory.CreateTempSubdirectory("kapell-ingress-bench").FullName;
+        string folder = Directory.CreateTempSubdirectory("kapell-ingress-bench").FullName;
+        await ApplyAsync(kubeconfig.Value, new Uri(backend.Urls.First()), folder, cancellation);
         await using Child ours = Child.Start(kapell.Value + " ingress", [$"--kubeconfig={kubeconfig.Value}", "--bind-address=127.0.0.1",
-            $"--node-ip={own}", $"--http-port={FirstPort}", $"--https-port={FirstPort + 1}"], Path.Combine(logs, "kapell.log"));
-        Environment.SetEnvironmentVariable("KUBECONFIG", kubeconfig.Value);
-        await using Child theirs = Child.Start(traefik.Value, ["--global.checknewversion=false", "--global.sendanonymoususage=false",
-            "--providers.kubernetesingress.ingressclass=kapell",
-            $"--entrypoints.web.address=127.0.0.1:{FirstPort + 2}",
-            $"--entrypoints.secure.address=127.0.0.1:{FirstPort + 3}", "--entrypoints.secure.http.tls"], Path.Combine(logs, "traefik.log"));
-
-        // The rounds alternate between the proxies, so that other load on the machine affects both alike.
-        output.WriteLine("| CPU µs per request, median | Kapell | Traefik | Ratio |\n| --- | --- | --- | --- |");
-        foreach (bool isTls in (bool[])[false, true])
+            $"--node-ip={own}", $"--http-port={FirstPort}", $"--https-port={FirstPort + 1}"], Path.Combine(folder, "kapell.log"));
+        await using Child? ofNginx = nginx.Value == "" ? null : Nginx.Start(nginx.Value, folder, FirstPort + 2, new(backend.Urls.First()));
+        await using Child? ofTraefik = traefik.Value == "" ? null : StartTraefik(traefik.Value, kubeconfig.Value, folder, FirstPort + 4);
+        List<Proxy> proxies = [];
+        (string, Child?)[] all = [("Kapell", ours), ("nginx", ofNginx), ("Traefik", ofTraefik)];
+        foreach ((int index, (string name, Child? process)) in all.Index())
         {
-            List<double>[] costs = [[], []];
-            for (int turn = 0; turn < 2 * (rounds.Value + 2); turn++)
+            if (process is not null)
             {
-                Child proxy = turn % 2 == 0 ? ours : theirs;
-                using IngressLoad load = new(FirstPort + (2 * (turn % 2)) + (isTls ? 1 : 0), isTls, Host, BodyBytes);
-                await load.ConnectAsync(clients.Value, proxy, cancellation);
-                TimeSpan before = ServerProcess.Sample(proxy.Id)!.Value.Cpu;
-                await load.RunAsync(requests.Value, cancellation);
-                costs[turn % 2].Add((ServerProcess.Sample(proxy.Id)!.Value.Cpu - before).TotalMicroseconds / requests.Value);
+                proxies.Add(new Proxy(name, process, new IngressLoad(FirstPort + (2 * index), clients.Value, cancellation)));
+                await AwaitRouteAsync(proxies[^1], cancellation);
             }
+        }
 
-            double[] medians = [.. costs.Select(c => c.Skip(2).Order().ElementAt(rounds.Value / 2))];
-            output.WriteLine(string.Create(CultureInfo.InvariantCulture,
-                $"| {(isTls ? "TLS" : "plain")} | {medians[0]:0} | {medians[1]:0} | {medians[0] / medians[1]:0.00} |"));
+        string[] heads = ["CPU time, median", "Kapell", .. proxies.Skip(1).SelectMany(static peer => (string[])[peer.Name, "Ratio"])];
+        output.WriteLine($"| {string.Join(" | ", heads)} |\n|{string.Concat(heads.Select(static _ => " --- |"))}");
+        foreach (Row row in RowsOf(requests.Value))
+        {
+            output.WriteLine($"| {row.Name} | {await MeasureAsync(row, proxies, rounds.Value)} |");
         }
 
         return 0;
+    }
+
+    private static Row[] RowsOf(int requests) =>
+    [
+        new("1 KiB, µs", requests, load => load.KeepAliveAsync(isTls: false, requests)),
+        new("1 KiB with TLS, µs", requests, load => load.KeepAliveAsync(isTls: true, requests)),
+        new("1 KiB with TLS and HTTP/2, µs", requests, load => load.Http2Async(requests)),
+        new("a new TLS connection, µs", requests / RequestsOfHandshake, load => load.HandshakesAsync(requests / RequestsOfHandshake)),
+        new("a gigabyte, ms", 1000, static load => load.DownloadAsync(isTls: false)),
+        new("a gigabyte with TLS, ms", 1000, static load => load.DownloadAsync(isTls: true)),
+    ];
+
+    /// <summary>The rounds alternate between the proxies, so that other load on the machine affects all alike.</summary>
+    /// <returns>The cells of the row.</returns>
+    private static async Task<string> MeasureAsync(Row row, List<Proxy> proxies, int rounds)
+    {
+        List<double>[] costs = [.. proxies.Select(static _ => new List<double>())];
+        for (int round = 0; round < WarmingRounds + rounds; round++)
+        {
+            foreach ((int index, Proxy proxy) in proxies.Index())
+            {
+                TimeSpan before = proxy.Cpu;
+                await row.RunAsync(proxy.Load);
+                costs[index].Add((proxy.Cpu - before).TotalMicroseconds / row.Divisor);
+            }
+        }
+
+        double[] medians = [.. costs.Select(c => c.Skip(WarmingRounds).Order().ElementAt(rounds / 2))];
+        return string.Join(" | ", medians.Select((cost, index) => index == 0 ? string.Create(CultureInfo.InvariantCulture, $"{cost:0}")
+            : string.Create(CultureInfo.InvariantCulture, $"{cost:0} | {medians[0] / cost:0.00}")));
+    }
+
+    private static async Task AwaitRouteAsync(Proxy proxy, CancellationToken cancellation)
+    {
+        for (int failures = 0; ; failures++)
+        {
+            try
+            {
+                await proxy.Load.HandshakesAsync(requests: 1);
+                return;
+            }
+            catch (Exception e) when (e is SocketException or IOException && failures < TriesMax)
+            {
+                proxy.Process.ThrowIfEnded();
+                await Task.Delay(250, cancellation);
+            }
+        }
+    }
+
+    private static Child StartTraefik(string program, string kubeconfig, string folder, int port)
+    {
+        Environment.SetEnvironmentVariable("KUBECONFIG", kubeconfig);
+        return Child.Start(program, ["--global.checknewversion=false", "--global.sendanonymoususage=false",
+            "--providers.kubernetesingress.ingressclass=kapell", $"--entrypoints.web.address=127.0.0.1:{port}",
+            $"--entrypoints.secure.address=127.0.0.1:{port + 1}", "--entrypoints.secure.http.tls"], Path.Combine(folder, "traefik.log"));
     }
 
     private static WebApplication Backend(IPAddress address)
@@ -82,20 +134,27 @@ internal static class IngressCommand
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(k => k.Listen(address, 0));
         WebApplication application = builder.Build();
-        byte[] body = Encoding.ASCII.GetBytes(new string('x', BodyBytes));
-        application.Run(context =>
+        byte[] block = Encoding.ASCII.GetBytes(new string('x', 64 << 10));
+        application.Run(async context =>
         {
-            (context.Response.ContentLength, context.Response.ContentType) = (body.Length, "text/plain");
-            return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
+            int length = context.Request.Path == IngressLoad.GigabytePath ? IngressLoad.Gigabyte : IngressLoad.BodyBytes;
+            (context.Response.ContentLength, context.Response.ContentType) = (length, "text/plain");
+            for (int left = length; left > 0; left -= block.Length)
+            {
+                await context.Response.Body.WriteAsync(block.AsMemory(0, Math.Min(left, block.Length)), context.RequestAborted);
+            }
         });
         return application;
     }
 
-    private static async Task ApplyAsync(string kubeconfig, Uri backend, CancellationToken cancellation)
+    /// <summary>Creates the Ingress, and leaves its certificate in the folder.</summary>
+    private static async Task ApplyAsync(string kubeconfig, Uri backend, string folder, CancellationToken cancellation)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         using X509Certificate2 certificate = new CertificateRequest("CN=" + Host, key, HashAlgorithmName.SHA256)
             .CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
+        await File.WriteAllTextAsync(Path.Combine(folder, "tls.crt"), certificate.ExportCertificatePem(), cancellation);
+        await File.WriteAllTextAsync(Path.Combine(folder, "tls.key"), key.ExportPkcs8PrivateKeyPem(), cancellation);
         static string Encoded(string pem) => Convert.ToBase64String(Encoding.ASCII.GetBytes(pem));
         using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig), TimeProvider.System);
         foreach ((GroupVersionResource resource, string kind, string fields) in new[]
@@ -119,5 +178,13 @@ internal static class IngressCommand
             await client.PatchAsync(resource, new ObjectKey(kind == "Namespace" ? "" : Space, Space), PatchKind.Apply, json,
                 new RequestOptions { FieldManager = "bench", Force = true }, cancellation);
         }
+    }
+
+    /// <param name="Divisor">Turns the microseconds of a round into the row's unit.</param>
+    private sealed record Row(string Name, int Divisor, Func<IngressLoad, Task> RunAsync);
+
+    private sealed record Proxy(string Name, Child Process, IngressLoad Load)
+    {
+        public TimeSpan Cpu => ServerProcess.Sample(Process.Id)!.Value.Cpu;
     }
 }
