@@ -4,7 +4,6 @@ using Kapell.Client;
 using Kapell.Core.Nodes;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
-using Kapell.Transport.Relays;
 using Kapell.Transport.Sockets;
 using Kapell.Transport.Traffic;
 
@@ -188,8 +187,7 @@ internal sealed class ClusterRouter(IRouterDirectory cache, TrafficBudget budget
         }
 
         await back.WriteAsync(relay.Hello, ending);
-        RelayEnd Metered(NetworkStream socket) => new(new MeteredStream(socket, relay.Buffers), socket);
-        Task copying = ByteRelay.RunAsync(Metered(relay.Front), Metered(back), HalfClosedMax, time, ending);
+        Task copying = MeteredRelay.RunAsync(relay.Front, back, relay.Buffers, HalfClosedMax, time, ending);
         await Task.WhenAny(replaced, copying);
         await late.CancelAsync();
         await copying;

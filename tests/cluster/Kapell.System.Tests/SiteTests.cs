@@ -15,6 +15,9 @@ public sealed class SiteTests
     private const string VirtualIp = "10.9.0.200";
     private const string Up = $"kapell up {MachineLab.StartFlags}";
 
+    private static readonly string LargeHeaders =
+        string.Concat(Enumerable.Range(0, 15).Select(static i => $"X-{i}: {new string('a', 8000)}\r\n"));
+
     [Fact(Explicit = true)]
     public async Task A_site_outlives_the_server_an_upgrade_floods_and_its_own_process()
     {
@@ -32,6 +35,7 @@ public sealed class SiteTests
         }
 
         await IsObservedAndBalancedAsync(server);
+        await StatusShowsRefusalsAndAFrozenProcessAsync(lab);
         await StartsAgainWithoutAServerAsync(lab);
         await KeepsAnAllowListThatCannotBeSavedAsync(lab);
         await server.RunAsync("kapell down --now");
@@ -91,23 +95,29 @@ public sealed class SiteTests
         Assert.Equal(process, await lab.RunAsync(Processes));
     }
 
-    /// <summary>Sends three times the process's memory in unfinished heads.</summary>
-    private static async Task OutlivesFloodsAsync(Shell server, Visitors visitors)
+    /// <summary>Sends the same bytes over many connections of one client, and leaves them open.</summary>
+    private static async Task<List<NetworkStream>> SendAsync(MachineNetwork network, int count, string head)
     {
-        string headers = string.Concat(Enumerable.Range(0, 15).Select(static i => $"X-{i}: {new string('a', 8000)}\r\n"));
-        byte[] head = Encoding.ASCII.GetBytes("GET / HTTP/1.1\r\nHost: none\r\n" + headers);
+        byte[] bytes = Encoding.ASCII.GetBytes(head);
         CancellationToken cancellation = TestContext.Current.CancellationToken;
-        List<NetworkStream> flood = [];
-        for (int i = 0; i < 1500; i++)
+        List<NetworkStream> connections = [];
+        for (int i = 0; i < count; i++)
         {
             // The ingress may reset any of these connections.
             await Record.ExceptionAsync(async () =>
             {
-                flood.Add(await visitors.Network.ConnectAsync(80, client: 2, cancellation));
-                await flood[^1].WriteAsync(head, cancellation);
+                connections.Add(await network.ConnectAsync(80, client: 2, cancellation));
+                await connections[^1].WriteAsync(bytes, cancellation);
             });
         }
 
+        return connections;
+    }
+
+    /// <summary>Sends three times the process's memory in unfinished heads.</summary>
+    private static async Task OutlivesFloodsAsync(Shell server, Visitors visitors)
+    {
+        List<NetworkStream> flood = await SendAsync(visitors.Network, 1500, "GET / HTTP/1.1\r\nHost: none\r\n" + LargeHeaders);
         await server.RunAsync("kubectl create configmap written");
         await visitors.AssertServedAsync(100);
         await server.UntilAsync(@"^kapell_ingress_budget_refusals_total [1-9]\d\d",
@@ -149,6 +159,25 @@ public sealed class SiteTests
         await server.RunAsync("kubectl -n kube-system create service clusterip kapell-ingress --tcp=8000:80");
         await server.UntilAsync(
             "kubectl exec site -c echo -- wget -qO- --header 'Host: site.test' http://kapell-ingress.kube-system:8000/");
+    }
+
+    private static async Task StatusShowsRefusalsAndAFrozenProcessAsync(MachineLab lab)
+    {
+        Shell server = lab.On("server");
+        Assert.DoesNotContain("has refused", await server.RunAsync("kapell status; true"), StringComparison.Ordinal);
+
+        await server.RunAsync("pkill -STOP -x nginx"); // so that the requests stay in progress
+        using MachineNetwork network = await MachineNetwork.EnterAsync(server);
+        List<NetworkStream> waiting = await SendAsync(network, 200, $"GET / HTTP/1.1\r\nHost: site.test\r\n{LargeHeaders}\r\n");
+        await server.UntilAsync(@"has refused \d+ .*\n.*--ingress-memory 256Mi", "kapell status; true");
+        waiting.ForEach(static connection => connection.Dispose());
+        await server.RunAsync("pkill -CONT -x nginx");
+
+        await lab.SignalAsync("server", "KILL"); // It would replace the process.
+        string frozen = (await server.RunAsync(Processes)).Trim();
+        await server.RunAsync($"kill -STOP {frozen}");
+        await server.RefusesAsync("the ingress's process is frozen", "kapell status");
+        await server.RunAsync($"kill -CONT {frozen}; {Up}");
     }
 
     private static async Task StartsAgainWithoutAServerAsync(MachineLab lab)

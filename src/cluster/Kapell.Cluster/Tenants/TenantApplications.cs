@@ -12,7 +12,6 @@ using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.Network.Ingress;
 using Kapell.Traffic.Ingress;
-using Kapell.Transport.Relays;
 using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
 
@@ -83,8 +82,7 @@ internal sealed class TenantApplications(TenantSettings settings, ServerRole rol
                 await server.WriteAsync(ProxyProtocol.HeaderFor(visitor), late.Token);
             }
 
-            RelayEnd Metered(Stream stream) => new(new MeteredStream(stream, buffers), stream);
-            await ByteRelay.RunAsync(Metered(client), Metered(server), TimeSpan.Zero, time, CancellationToken.None);
+            await MeteredRelay.RunAsync(client, server, buffers, TimeSpan.Zero, time, CancellationToken.None);
         }
         catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
         {

@@ -51,6 +51,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
                 + (MayRead(layout.StopReasonFile) && StopReason() is { Length: > 0 } reason ? $"\n  it has stopped because {reason}" : "")
                 + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}", false, ""));
             CheckDisk();
+            await CheckTrafficAsync();
             return;
         }
 
@@ -134,6 +135,9 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
     }
 
+    private Task CheckTrafficAsync() =>
+        Platform.IsLinux && Environment.IsPrivilegedProcess ? new TrafficCheck(layout, Report, time).RunAsync() : Task.CompletedTask;
+
     private string StopReason() => VisibleText.Line(File.ReadAllText(layout.StopReasonFile).ReplaceLineEndings(" "));
 
     /// <summary>A node with an address that its machine has lost is still Ready, but the other nodes cannot reach its pods.</summary>
@@ -172,6 +176,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             await CheckContainersAsync(ready);
         }
 
+        await CheckTrafficAsync();
         if (ours)
         {
             await CheckNeighborsAsync();

@@ -21,6 +21,9 @@ internal enum ControlMessage : byte
     /// <summary>Asks for the listening sockets, the control socket first. They come through <see cref="SocketPassing"/>.</summary>
     Sockets = 5,
     Drain = 6,
+
+    /// <summary>Asks for the process's <see cref="Traffic.Refusals"/>.</summary>
+    Refusals = 7,
 }
 
 /// <summary>A connection to the Unix socket of a traffic process. A message is its kind, a length of four bytes, and the content.</summary>

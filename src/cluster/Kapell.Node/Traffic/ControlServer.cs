@@ -11,7 +11,7 @@ namespace Kapell.Node.Traffic;
 /// <param name="alone">Called every two seconds while no server waits for news.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class ControlServer(Socket listener, IDataPlane plane, ListeningSockets ports, string identity, Action alone,
-    TimeProvider time)
+    RefusalWatch refusals, TimeProvider time)
 {
     private static readonly TimeSpan AloneEvery = TimeSpan.FromSeconds(2);
     private readonly ITimer _alone = time.CreateTimer(_ => alone(), null, AloneEvery, AloneEvery);
@@ -48,6 +48,9 @@ internal sealed class ControlServer(Socket listener, IDataPlane plane, Listening
                 {
                     case ControlMessage.Identify:
                         await connection.SendAsync(ControlMessage.Done, Encoding.UTF8.GetBytes(identity), _closing.Token);
+                        break;
+                    case ControlMessage.Refusals:
+                        await connection.SendAsync(ControlMessage.Done, refusals.Look().ToBytes(), _closing.Token);
                         break;
                     case ControlMessage.Table or ControlMessage.Sockets:
                         await AnswerInTurnAsync(connection, kind, content);

@@ -97,8 +97,9 @@ internal sealed partial class TrafficCommand(IReadOnlyList<string> args, TimePro
         bool isIngress = launch.Part == TrafficFolder.Ingress;
         ListeningSockets ports = new(sockets[1..], new TrafficAccount(isIngress ? TrafficAccount.OfIngress : TrafficAccount.OfRouter).Bind);
 
-        // Another quarter is for the table, and the rest for its successor and for garbage.
-        TrafficBudget budget = TrafficBudget.Of(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2);
+        // An eighth is for the buffers of transfers, a quarter for the table, and the rest for its successor and for garbage.
+        long memory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        TrafficBudget budget = TrafficBudget.Of(memory / 2);
         IDataPlane plane = isIngress
             ? TrafficProcesses.IngressPlane(ports.Open, budget, accessLog is null ? null : accessLog.Write, time, log)
             : TrafficProcesses.RouterPlane(ports.Open, budget, launch.Port, e => Fail(log, e), time);
@@ -113,7 +114,9 @@ internal sealed partial class TrafficCommand(IReadOnlyList<string> args, TimePro
             await predecessor.AskAsync(ControlMessage.Drain, [], stopping).WaitAsync(AnswerMax, time, stopping);
         }
 
-        return (plane, new ControlServer(sockets[0], plane, ports, identity, () => output.WriteLine("no server"), time));
+        RefusalWatch refusals = new(budget, memory, time);
+        _ = refusals.RunAsync(stopping);
+        return (plane, new ControlServer(sockets[0], plane, ports, identity, () => output.WriteLine("no server"), refusals, time));
     }
 
     private static Socket Listen(TrafficFolder folder)

@@ -21,7 +21,8 @@ internal sealed class TrafficProcess(
     private static readonly TimeSpan RestartMax = TimeSpan.FromSeconds(10), LookEvery = TimeSpan.FromMilliseconds(25);
 
     /// <summary>A flooded process answers late, and a restart would only cut its visitors.</summary>
-    private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(15);
+    public static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(15);
+
     private readonly string _stamp = TrafficCommand.ProgramStamp(), _settings = $"{memoryBytes} {string.Join(' ', flags)}";
 
     /// <summary>Marks the processes that this server has started. They may run a program that was installed after its own start.</summary>
@@ -72,6 +73,32 @@ internal sealed class TrafficProcess(
         {
             await keeper.KillAsync(cancellation);
             throw new IOException($"the traffic process has not answered within {AnswerMax.TotalSeconds} s, and was killed");
+        }
+    }
+
+    public async Task<bool> TryAmendAsync(byte[] change, CancellationToken cancellation)
+    {
+        using CancellationTokenSource late = new(BusyMax, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+        try
+        {
+            using ControlConnection? connection = await ControlConnection.TryOpenAsync(keeper.Folder, either.Token);
+            if (connection is null || !HasTable)
+            {
+                return false;
+            }
+
+            await using (FileStream saved = UnsyncedFile.Append(keeper.Folder.Table, DurableFile.Private))
+            {
+                saved.Write(change);
+            }
+
+            await connection.AskAsync(ControlMessage.Table, change, either.Token);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException || late.IsCancellationRequested)
+        {
+            return false; // The whole table meets the same fault, and reports it.
         }
     }
 

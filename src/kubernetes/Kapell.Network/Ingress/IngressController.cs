@@ -15,6 +15,13 @@ namespace Kapell.Network.Ingress;
 /// <summary>Keeps the routing table, certificates and ports in sync with the Ingresses and Gateways, and writes their status.</summary>
 internal sealed class IngressController : IReconciler<string>
 {
+    /// <summary>The queue's key for the whole table. Each other key is a Service whose endpoints have changed.</summary>
+    private const string Everything = "";
+
+    /// <summary>Changes of endpoints lengthen the table's file, and pass its limit unchecked. Beyond this it is rebuilt.</summary>
+    private const int AmendedBytesMax = 1 << 20;
+
+    private static readonly ObjectKey ApiService = new("default", "kubernetes");
     private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(5), RebuildPauseMax = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan GatewayWait = TimeSpan.FromSeconds(5), GatewayWaitWhileServed = TimeSpan.FromMinutes(1);
     private readonly SharedAddresses _addresses;
@@ -29,6 +36,8 @@ internal sealed class IngressController : IReconciler<string>
     private IReadOnlyList<KubeObject> _gatewayObjects = [];
     private Dictionary<int, string> _taken = [];
     private TimeSpan _rebuildTime;
+    private RoutingPlan? _served; // null while a rebuild is due
+    private int _amendedBytes;
 
     /// <param name="address">The address to publish in the Ingresses' status.</param>
     /// <param name="node">The name of this server's node; null if it is unknown.</param>
@@ -38,7 +47,7 @@ internal sealed class IngressController : IReconciler<string>
     {
         (_time, _log) = (time, log);
         _queue = new WorkQueue<string>(time);
-        _objects = new RoutedObjects(informers, new GatewayWatch(client, informers, time, log), Requeue);
+        _objects = new RoutedObjects(informers, new GatewayWatch(client, informers, time, log), Requeue, NoteEndpoints);
         _addresses = new SharedAddresses(address, isShared ? _objects.Slices : null);
         _statuses = new GatewayStatusWriter(client, _objects.Gateways, time);
         _ingressStatuses = new IngressStatusWriter(client, _objects.Ingresses, time);
@@ -73,6 +82,13 @@ internal sealed class IngressController : IReconciler<string>
 
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
+        if (key != Everything)
+        {
+            string[] service = key.Split('/', 2);
+            await AmendAsync(new ObjectKey(service[0], service[1]), cancellation);
+            return ReconcileResult.Done;
+        }
+
         // Changes gather for as long as the last rebuild took, so that a burst of them leaves half of the time to requests.
         await _time.DelayAsync(_rebuildTime < RebuildPauseMax ? _rebuildTime : RebuildPauseMax, cancellation);
         try
@@ -94,7 +110,42 @@ internal sealed class IngressController : IReconciler<string>
         return _warnings.HasAny ? ReconcileResult.After(RouteWarnings.Reminder) : ReconcileResult.Done;
     }
 
-    private void Requeue() => _queue.Add("");
+    private void Requeue() => _queue.Add(Everything);
+
+    // The slices of these two Services also decide which addresses are published.
+    private void NoteEndpoints(ObjectKey service) =>
+        _queue.Add(service == ApiService || service == IngressService.Key ? Everything : service.ToString());
+
+    /// <summary>Serves one Service's new endpoints without building a table. If that fails, a rebuild follows.</summary>
+    private async Task AmendAsync(ObjectKey service, CancellationToken cancellation)
+    {
+        RoutingPlan? plan = _served;
+        _served = null;
+        try
+        {
+            EndpointChange change = new(service, _objects.SlicesOf(service));
+            if (plan?.Uses(change) != true)
+            {
+                _served = plan;
+                return;
+            }
+
+            byte[] bytes = change.ToBytes();
+            _amendedBytes += bytes.Length;
+            if (_amendedBytes <= AmendedBytesMax)
+            {
+                plan.Apply(change);
+                _served = await Outlet.TryAmendAsync(bytes, cancellation) ? plan : null;
+            }
+        }
+        finally
+        {
+            if (_served is null)
+            {
+                Requeue();
+            }
+        }
+    }
 
     private async Task ServeAsync(CancellationToken stopping)
     {
@@ -107,12 +158,14 @@ internal sealed class IngressController : IReconciler<string>
     private async Task RebuildAsync(CancellationToken cancellation)
     {
         long began = _time.GetTimestamp();
+        RoutingPlan? former = _served;
+        _served = null;
         KubeObject[] ours = [.. _objects.Ingresses.List().Where(IsOurs)];
         _gatewayObjects = _objects.Gateways.List() ?? _gatewayObjects;
         IngressSettings settings = Settings with
         {
             IsAlone = _addresses.IsAlone,
-            Cluster = _objects.Services.Get(new ObjectKey("default", "kubernetes"))?.Uid ?? "",
+            Cluster = _objects.Services.Get(ApiService)?.Uid ?? "",
         };
         RoutingPlan plan = Planner.Plan([.. ours, .. _gatewayObjects], _objects.Source(HasLoadBalancer), settings);
         _rebuildTime = _time.GetElapsedTime(began);
@@ -122,7 +175,7 @@ internal sealed class IngressController : IReconciler<string>
             Log.IngressWaits(_log, fault);
         }
 
-        _taken = taken;
+        (_taken, _served, _amendedBytes) = (taken, plan, plan == former ? _amendedBytes : 0);
         IReadOnlyList<string>[] fronts = [Published, _service.Addresses, settings.IsAlone ? OnlyAddresses : []];
         PublishedAddresses addresses = new(_addresses, fronts.FirstOrDefault(static front => front.Count > 0, []));
         _statuses.Publish(new GatewayStatus(plan.Gateways, taken.Keys.ToHashSet(), addresses, _time), _gatewayObjects);

@@ -17,6 +17,10 @@ internal abstract class IngressOutlet
     /// <inheritdoc cref="IngressServer.ServeAsync"/>
     /// <param name="lost">Called if the plan has to be served again.</param>
     public abstract Task<Dictionary<int, string>> ServeAsync(RoutingPlan plan, Action lost, CancellationToken stopping);
+
+    /// <summary>Passes on a change that the served plan has taken.</summary>
+    /// <returns>False if the plan has to be served again.</returns>
+    public virtual Task<bool> TryAmendAsync(byte[] change, CancellationToken stopping) => Task.FromResult(true);
 }
 
 /// <summary>Serves in the controller's process.</summary>
@@ -60,6 +64,16 @@ internal sealed class ProcessOutlet(ITrafficProcess process) : IngressOutlet
         }
 
         return faults;
+    }
+
+    public override async Task<bool> TryAmendAsync(byte[] change, CancellationToken stopping)
+    {
+        if (_served is not null && !await process.TryAmendAsync(change, stopping))
+        {
+            _served = null;
+        }
+
+        return _served is not null;
     }
 
     private async Task WatchAsync(Action lost, CancellationToken stopping)

@@ -20,7 +20,8 @@ internal sealed class RoutedObjects
     private readonly Informer _secrets, _policies;
 
     /// <param name="changed">Called for each change that can alter a table.</param>
-    public RoutedObjects(InformerFactory informers, GatewayWatch gateways, Action changed)
+    /// <param name="endpointsChanged">Called instead for a Service whose EndpointSlices have changed.</param>
+    public RoutedObjects(InformerFactory informers, GatewayWatch gateways, Action changed, Action<ObjectKey> endpointsChanged)
     {
         Gateways = gateways;
         Ingresses = informers.For(new("networking.k8s.io", "v1", "ingresses"));
@@ -32,10 +33,19 @@ internal sealed class RoutedObjects
         Slices.AddIndex(ServiceIndex,
             static s => s.Labels.TryGetValue(IngressService.NameLabel, out string? name) ? [s.Namespace + "/" + name] : []);
         gateways.Changed += changed;
-        foreach (Informer informer in Essential.Append(_policies))
+        foreach (Informer informer in Essential.Append(_policies).Except([Slices]))
         {
             informer.AddHandler(InformerHandler.ForAll(_ => changed()));
         }
+
+        void NoteSlice(KubeObject slice) =>
+            endpointsChanged(new ObjectKey(slice.Namespace, slice.Labels.GetValueOrDefault(IngressService.NameLabel, "")));
+        Slices.AddHandler(new InformerHandler
+        {
+            OnAdded = NoteSlice,
+            OnDeleted = NoteSlice,
+            OnUpdated = (former, now) => Array.ForEach([former, now], NoteSlice),
+        });
     }
 
     public GatewayWatch Gateways { get; }
@@ -66,6 +76,8 @@ internal sealed class RoutedObjects
         }
     }
 
+    public IReadOnlyList<KubeObject> SlicesOf(ObjectKey service) => Slices.Store.ByIndex(ServiceIndex, service.ToString());
+
     /// <summary>Returns a source for one round.</summary>
     /// <param name="hasLoadBalancer">True if LoadBalancer Services get the same addresses as Gateways.</param>
     public ObjectSource Source(bool hasLoadBalancer)
@@ -75,7 +87,7 @@ internal sealed class RoutedObjects
             .Where(static p => p.Service.Key != IngressService.Key).ToLookup(static p => p.Port, static p => p.Service));
         return query => query.Kind switch
         {
-            ObjectQuery.Slices => Slices.Store.ByIndex(ServiceIndex, query.Key.ToString()),
+            ObjectQuery.Slices => SlicesOf(query.Key),
             ObjectQuery.Middlewares => [.. middlewares(query.Key.Name)],
             ObjectQuery.Policies => _policies.HasSynced ? _policies.Store.List(query.Key.Namespace) : [UnknownPolicy],
             ObjectQuery.Balancers => [.. balancers.Value[int.Parse(query.Key.Name, CultureInfo.InvariantCulture)]],

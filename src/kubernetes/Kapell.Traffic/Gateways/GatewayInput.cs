@@ -12,6 +12,9 @@ internal sealed class GatewayInput(IEnumerable<KubeObject> objects, Func<string,
     private readonly ILookup<string, KubeObject> _byKind = OldestFirst(objects).ToLookup(static o => o.Kind);
     private ILookup<string, KubeObject>? _grants;
 
+    /// <inheritdoc cref="SecretCertificate.IsValid"/>
+    public Predicate<SecretCertificate> IsValidCertificate { get; init; } = SecretCertificate.IsValid;
+
     /// <summary>The objects of a kind, oldest first.</summary>
     public IEnumerable<KubeObject> this[string kind] => _byKind[kind];
 

@@ -1,4 +1,3 @@
-using System.Net.Security;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Kapell.Machinery;
@@ -9,7 +8,7 @@ namespace Kapell.Traffic.Gateways;
 internal sealed class Listener
 {
     private const string InvalidCertificate = "InvalidCertificateRef";
-    private static readonly ConditionalWeakTable<KubeObject, SslStreamCertificateContext?> Parsed = [];
+    private static readonly ConditionalWeakTable<KubeObject, SecretCertificate?> Parsed = [];
     private readonly JsonElement _namespaces;
     private readonly GatewayInput _input;
     private readonly Fault? _certificateFault;
@@ -54,7 +53,7 @@ internal sealed class Listener
     /// <summary>The kinds of routes that may attach.</summary>
     public IReadOnlyList<string> Kinds { get; }
 
-    public List<SslStreamCertificateContext> Certificates { get; } = [];
+    public List<SecretCertificate> Certificates { get; } = [];
 
     /// <summary>The reason why the listener is not accepted; null if it is.</summary>
     public Fault? Refusal { get; set; }
@@ -85,7 +84,8 @@ internal sealed class Listener
         foreach (JsonElement reference in tls.Items("certificateRefs"))
         {
             (KubeObject? secret, Fault? fault) = _input.Follow(Gateway, reference, "Secret", InvalidCertificate, InvalidCertificate);
-            if (secret is null || Parsed.GetValue(secret, SecretCertificate.Parse) is not { } certificate)
+            if (secret is null || Parsed.GetValue(secret, SecretCertificate.Read) is not { } certificate
+                || !_input.IsValidCertificate(certificate))
             {
                 return fault ?? new(InvalidCertificate, $"the Secret {secret?.Key} has no valid tls.crt and tls.key");
             }

@@ -4,31 +4,44 @@ using System.Runtime.CompilerServices;
 using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.Extensions.Primitives;
 
 namespace Kapell.Traffic.Ingress;
 
 /// <summary>
 /// Charges a connection's lease for what Kestrel keeps of its input: unfinished heads, the headers of earlier requests, which it reuses,
-/// and the streams of HTTP/2. Without room the connection is aborted.
+/// and the streams of HTTP/2. Without room an idle connection is aborted, and a busy one is not read until there is some.
 /// </summary>
 /// <param name="http2">Null for HTTP/1.</param>
-internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudget.Lease lease, Http2Usage? http2) : PipeReader, IDuplexPipe
+internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudget.Lease lease, Http2Usage? http2, TimeProvider time)
+    : PipeReader, IDuplexPipe, IDisposable
 {
     /// <summary>A byte of a head is held in a buffer, and as two bytes of a string.</summary>
     private const int HeadFactor = 3;
 
+    /// <summary>One frame of a body is part of the connection's own memory, so a handler that reads always gets more.</summary>
+    private const int FrameBytes = 16 << 10;
+
     private const int HeadBytesMax = IngressPort.HeaderBytesMax + IngressPort.LineBytesMax;
     private readonly PipeReader _input = connection.Transport.Input;
     private readonly PipeWriter _output = connection.Transport.Output;
-    private readonly Lock _gate = new(); // guards http2 and the next two fields
-    private long _charged, _longestHead;
+    private readonly Lock _gate = new(); // guards http2 and the next two lines
+    private long _charged, _longestHead, _buffered;
+    private TrafficBudget.Lease? _bodies = http2 is null ? null : lease.Sibling(); // pays for the unread bodies of HTTP/2
+    private volatile TaskCompletionSource? _hasRoom;
     private ReadOnlySequence<byte> _read; // used only by the reader, like the next two
     private long _unconsumed, _head;
 
     public PipeReader Input => this;
 
     public PipeWriter Output => field ??= http2 is null ? _output : new ScannedWriter(_output, this);
+
+    /// <summary>Null for HTTP/1.</summary>
+    public RequestTurns? Turns { get; } = http2 is null ? null : new RequestTurns(time);
+
+    private bool IsClosed => connection.ConnectionClosed.IsCancellationRequested;
 
     /// <summary>Returns the memory of a request's line and headers, as strings.</summary>
     public static long HeadBytesOf(HttpRequest request)
@@ -56,30 +69,89 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
             return;
         }
 
+        bool isLargest;
         lock (_gate)
         {
-            http2.NoteHead(HeadBytesOf(request));
+            isLargest = http2.NoteHead(HeadBytesOf(request));
         }
 
-        Charge();
+        // HPACK has already expanded the heads, so waiting would not keep them out of memory.
+        if (isLargest && !TryCharge())
+        {
+            Refuse();
+        }
+    }
+
+    /// <summary>Charges the unread bodies of HTTP/2 to an admitted request's site, if that has room for those so far.</summary>
+    /// <returns>The action that takes the count of bytes that are read from this request's body; null for HTTP/1.</returns>
+    public Action<int>? BeginBody(HttpContext context, TrafficBudget.Lease ofRequest)
+    {
+        if (http2 is null)
+        {
+            return null;
+        }
+
+        lock (_gate)
+        {
+            TrafficBudget.Lease? other = ofRequest.Sibling();
+            if (_bodies is not null && other.TryBuffer(_buffered, Urgency.Established))
+            {
+                (_bodies, other) = (other, _bodies);
+            }
+
+            other.Dispose();
+        }
+
+        int stream = context.Features.GetRequiredFeature<IHttp2StreamIdFeature>().StreamId;
+        return bytes =>
+        {
+            lock (_gate)
+            {
+                http2.NoteRead(stream, bytes);
+            }
+
+            if (TryBufferBodies())
+            {
+                _hasRoom?.TrySetResult();
+            }
+        };
     }
 
     public void EndRequest() => lease.Leave();
 
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            _bodies?.Dispose();
+            _bodies = null;
+        }
+    }
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
+        // Kestrel takes a read in several steps, and the handlers need all of it to go on.
+        if (_unconsumed == 0 && !TryBufferBodies())
+        {
+            await BufferBodiesAsync();
+        }
+
         ReadResult result = await _input.ReadAsync(cancellationToken);
-        Count(result.Buffer);
+        if (Count(result.Buffer) && !TryCharge())
+        {
+            await ChargeLaterAsync();
+        }
+
         return result;
     }
 
     public override bool TryRead(out ReadResult result)
     {
         bool hasRead = _input.TryRead(out result);
-        if (hasRead)
+        if (hasRead && Count(result.Buffer) && !TryCharge())
         {
-            Count(result.Buffer);
+            Refuse();
         }
 
         return hasRead;
@@ -99,23 +171,74 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     public override void Complete(Exception? exception = null) => _input.Complete(exception);
 
     /// <summary>Counts the new bytes, before Kestrel acts on them.</summary>
-    private void Count(ReadOnlySequence<byte> read)
+    /// <returns>False if they belong to the body of an HTTP/1 request, which costs nothing here.</returns>
+    private bool Count(ReadOnlySequence<byte> read)
     {
         _read = read;
         ReadOnlySequence<byte> fresh = read.Slice(Math.Min(_unconsumed, read.Length));
-        if (http2 is not null)
+        if (http2 is null)
         {
-            foreach (ReadOnlyMemory<byte> piece in fresh)
+            _head += lease.IsIdle ? fresh.Length : 0;
+            return lease.IsIdle;
+        }
+
+        foreach (ReadOnlyMemory<byte> piece in fresh)
+        {
+            Scan(piece.Span, isReceived: true);
+        }
+
+        return true;
+    }
+
+    /// <summary>Keeps Kestrel from the connection's input until there is room, or no request is left that a refusal would cut.</summary>
+    private async Task ChargeLaterAsync()
+    {
+        bool isCharged = false;
+        await TrafficBudget.WaitForRoomAsync(() => (isCharged = TryCharge()) || lease.IsIdle || IsClosed, time, CancellationToken.None);
+        if (!isCharged)
+        {
+            Refuse();
+        }
+    }
+
+    /// <summary>Keeps Kestrel from the connection's input until a handler has read, or others have freed buffers.</summary>
+    private async Task BufferBodiesAsync()
+    {
+        while (true)
+        {
+            _hasRoom = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (TryBufferBodies() || IsClosed)
             {
-                Scan(piece.Span, isReceived: true);
+                return;
             }
 
-            Charge();
+            await _hasRoom.Task.WaitAsync(TrafficBudget.PauseMax, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-        else if (lease.IsIdle)
+    }
+
+    private void Refuse()
+    {
+        lease.NoteRefusal();
+        connection.Abort();
+    }
+
+    private bool TryBufferBodies()
+    {
+        if (http2 is null)
         {
-            _head += fresh.Length;
-            Charge();
+            return true;
+        }
+
+        lock (_gate)
+        {
+            long wanted = Math.Max(0, http2.UnreadBytes - FrameBytes);
+            if (wanted != _buffered && _bodies?.TryBuffer(wanted - _buffered, Urgency.Spare) != true)
+            {
+                return false;
+            }
+
+            _buffered = wanted;
+            return true;
         }
     }
 
@@ -127,7 +250,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         }
     }
 
-    private void Charge()
+    private bool TryCharge()
     {
         long more;
         lock (_gate)
@@ -142,17 +265,17 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         }
 
         // Growing may abort other connections, so it happens outside of the lock. The next call returns what two have charged at once.
-        if (more > 0 && !lease.TryGrow(more))
+        if (more <= 0 || !lease.TryGrow(more))
         {
-            connection.Abort();
+            return more <= 0;
         }
-        else if (more > 0)
+
+        lock (_gate)
         {
-            lock (_gate)
-            {
-                _charged += more;
-            }
+            _charged += more;
         }
+
+        return true;
     }
 
     /// <summary>Shows the meter the frames that Kestrel sends.</summary>

@@ -15,7 +15,7 @@ internal sealed class Http2Usage(TimeProvider time)
     /// <summary>Kestrel keeps a finished stream, with its headers, for five seconds.</summary>
     private static readonly TimeSpan PooledFor = TimeSpan.FromSeconds(10);
 
-    private readonly Dictionary<int, long> _open = []; // each with the bytes of its request's body so far
+    private readonly Dictionary<int, long> _open = []; // each with the bytes of its request's body that are unread
     private readonly Direction _received = new() { Skip = PrefaceBytes }, _sent = new();
     private long _data, _largestHead, _peakAt;
     private int _lastStream, _peak;
@@ -23,9 +23,28 @@ internal sealed class Http2Usage(TimeProvider time)
     /// <summary>True once a head has had several frames. HPACK expands a few bytes of an unfinished one into the largest.</summary>
     public bool HadSplitHead { get; private set; }
 
-    public long Bytes => Math.Min(_data, WindowBytes) + (Math.Min(_peak, StreamsMax) * (StreamBytes + _largestHead));
+    /// <summary>The memory of the streams and their heads.</summary>
+    public long Bytes => Math.Min(_peak, StreamsMax) * (StreamBytes + _largestHead);
 
-    public void NoteHead(long bytes) => _largestHead = Math.Max(_largestHead, bytes);
+    /// <summary>The bytes of the requests' bodies that have arrived, and wait for their handlers.</summary>
+    public long UnreadBytes => Math.Min(_data, WindowBytes);
+
+    /// <returns>True if the head is the largest so far.</returns>
+    public bool NoteHead(long bytes)
+    {
+        bool isLargest = bytes > _largestHead;
+        _largestHead = Math.Max(_largestHead, bytes);
+        return isLargest;
+    }
+
+    public void NoteRead(int stream, int bytes)
+    {
+        if (_open.ContainsKey(stream))
+        {
+            _open[stream] -= bytes;
+            _data -= bytes;
+        }
+    }
 
     /// <summary>Takes the next bytes of one direction, in any pieces.</summary>
     public void Scan(ReadOnlySpan<byte> bytes, bool isReceived)

@@ -15,6 +15,11 @@ namespace Kapell.Traffic.Ingress;
 /// <param name="WhyNone">The body of the response that is sent if the endpoint list is empty.</param>
 internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> Endpoints)
 {
+    private readonly StrongBox<IReadOnlyList<EndPoint>> _endpoints = new(Endpoints); // shared by all copies of this record
+
+    /// <summary>The endpoints of this moment. Read them once: they may be replaced at any time.</summary>
+    public IReadOnlyList<EndPoint> Endpoints => _endpoints.Value!;
+
     /// <summary>The rule's count of requests. Boxed, so that the copies that a request makes of this record share it.</summary>
     public StrongBox<ulong> Turn { get; init; } = new();
 
@@ -80,12 +85,14 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
         _ => AppProtocol,
     };
 
-    /// <summary>Returns the index of the next endpoint, round-robin. The backend must have endpoints.</summary>
+    public void ReplaceEndpoints(IReadOnlyList<EndPoint> endpoints) => Volatile.Write(ref _endpoints.Value, endpoints);
+
+    /// <summary>Returns the index of the next of <paramref name="count"/> endpoints, round-robin.</summary>
     /// <param name="edition">Varies with each table, so that frequent rebuilds do not favor the first endpoints.</param>
-    public int NextEndpoint(ulong edition)
+    public int NextEndpoint(ulong edition, int count)
     {
-        ulong start = (ulong)PathRule.Spread(edition, (ulong)Endpoints.Count);
-        return (int)((start + Interlocked.Increment(ref Turn.Value)) % (ulong)Endpoints.Count);
+        ulong start = (ulong)PathRule.Spread(edition, (ulong)count);
+        return (int)((start + Interlocked.Increment(ref Turn.Value)) % (ulong)count);
     }
 
     /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain: the connection does the handshake.</summary>

@@ -14,18 +14,21 @@ namespace Kapell.Traffic.Ingress;
 /// </summary>
 internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 {
-    private readonly ConcurrentDictionary<string, SslStreamCertificateContext?> _read = []; // key: Secret uid and version
-    private readonly Lazy<SslStreamCertificateContext> _other = new(() => Make(time.GetUtcNow()));
-    private volatile Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> _hosts = [], _subjects = [];
+    private readonly ConcurrentDictionary<string, SecretCertificate?> _read = []; // key: Secret uid and version
+    private readonly Lazy<SecretCertificate> _other = new(() => Make(time.GetUtcNow()));
+    private volatile Dictionary<string, (SecretCertificate Certificate, KubeObject Ingress)> _hosts = [], _subjects = [];
 
     /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
     /// <param name="plan">Says which hosts of the Ingresses are refused.</param>
+    /// <param name="isValid">Replaces <see cref="SecretCertificate.IsValid"/>, which loads each key.</param>
     /// <returns>Ingresses whose certificate for a host is not served, with the reason.</returns>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Take(
-        IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets, GatewayPlan? plan = null)
+        IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets, GatewayPlan? plan = null,
+        Predicate<SecretCertificate>? isValid = null)
     {
-        Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> hosts = new(StringComparer.OrdinalIgnoreCase);
-        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all = [];
+        isValid ??= SecretCertificate.IsValid;
+        Dictionary<string, (SecretCertificate Certificate, KubeObject Ingress)> hosts = new(StringComparer.OrdinalIgnoreCase);
+        List<(SecretCertificate Certificate, KubeObject Ingress)> all = [];
         List<(KubeObject, string)> refused = [];
         HashSet<string> named = new(StringComparer.Ordinal);
         foreach (KubeObject ingress in ingresses)
@@ -37,7 +40,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
                     continue;
                 }
 
-                if (Read(secret, named) is not { } certificate)
+                if (Read(secret, named) is not { } certificate || !isValid(certificate))
                 {
                     refused.Add((ingress, $"the Secret {secret.Name} cannot be served, so its hosts get the default certificate: tls.crt "
                         + "and tls.key must be a pair for signatures, of ECDSA or of RSA up to 8,192 bits"));
@@ -69,7 +72,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 
     /// <param name="otherwise">Replaces the default certificate.</param>
     /// <param name="plan">Keeps a wildcard's certificate from the hosts of other tenants' Gateways.</param>
-    public SslStreamCertificateContext For(string host, SslStreamCertificateContext? otherwise = null, GatewayPlan? plan = null)
+    public SecretCertificate For(string host, SecretCertificate? otherwise = null, GatewayPlan? plan = null)
     {
         List<string> names = Hostnames.Covering(host);
         var (hosts, subjects) = (_hosts, _subjects);
@@ -83,9 +86,13 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         return otherwise ?? (isSubject && Admits(found.Ingress) ? found.Certificate : _other.Value);
     }
 
+    /// <summary>Loads a certificate for a handshake. If that fails, the default one is served.</summary>
+    public async ValueTask<SslStreamCertificateContext> LoadAsync(SecretCertificate certificate) =>
+        await certificate.LoadAsync() ?? (await _other.Value.LoadAsync())!;
+
     public void Dispose()
     {
-        foreach (SslStreamCertificateContext? certificate in _read.Values)
+        foreach (SecretCertificate? certificate in _read.Values)
         {
             certificate?.TargetCertificate.Dispose();
         }
@@ -97,10 +104,10 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
     }
 
     /// <summary>Indexes certificates by the names in them, for hosts that no <c>tls.hosts</c> lists. A host's own Ingress wins.</summary>
-    private static Dictionary<string, (SslStreamCertificateContext, KubeObject)> BySubject(
-        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all)
+    private static Dictionary<string, (SecretCertificate, KubeObject)> BySubject(
+        List<(SecretCertificate Certificate, KubeObject Ingress)> all)
     {
-        Dictionary<string, (SslStreamCertificateContext, KubeObject)> subjects = new(StringComparer.OrdinalIgnoreCase);
+        Dictionary<string, (SecretCertificate, KubeObject)> subjects = new(StringComparer.OrdinalIgnoreCase);
         var named = all.Distinct().SelectMany(static c => NamesIn(c.Certificate.TargetCertificate), static (c, name) => (Name: name, Of: c))
             .ToList();
         foreach (var ingress in named.Index().GroupBy(static n => n.Item.Of.Ingress))
@@ -132,17 +139,18 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
     }
 
-    private SslStreamCertificateContext? Read(KubeObject secret, HashSet<string> named)
+    private SecretCertificate? Read(KubeObject secret, HashSet<string> named)
     {
         string key = secret.Uid + " " + secret.ResourceVersion;
         named.Add(key);
-        return _read.GetOrAdd(key, _ => SecretCertificate.Parse(secret));
+        return _read.GetOrAdd(key, _ => SecretCertificate.Read(secret));
     }
 
-    private static SslStreamCertificateContext Make(DateTimeOffset now)
+    private static SecretCertificate Make(DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = new("CN=Kapell Ingress Default Certificate", key, HashAlgorithmName.SHA256);
-        return SslStreamCertificateContext.Create(request.CreateSelfSigned(now.AddDays(-1), now.AddYears(10)), null, offline: true);
+        X509Certificate2 certificate = request.CreateSelfSigned(now.AddDays(-1), now.AddYears(10));
+        return new SecretCertificate(certificate, () => SslStreamCertificateContext.Create(certificate, null, offline: true));
     }
 }

@@ -13,7 +13,7 @@ using Yarp.ReverseProxy.Forwarder;
 namespace Kapell.Traffic.Ingress;
 
 /// <summary>
-/// Forwards requests to their backend's endpoints round-robin. A request without a body is retried if an endpoint is unreachable.
+/// Forwards requests to their backend's endpoints round-robin. A request that an endpoint has not received goes to the next one.
 /// </summary>
 internal sealed class IngressForwarder : IDisposable
 {
@@ -34,11 +34,13 @@ internal sealed class IngressForwarder : IDisposable
     private readonly IngressGate _gate;
     private readonly Func<IngressTable> _table;
     private readonly RequestMirror _mirror;
+    private readonly FailingEndpoints _failing;
     private readonly TimeProvider _time;
 
     public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table, TimeProvider time)
     {
         (_clients, _gate, _table, _time, _mirror) = (clients, gate, table, time, new RequestMirror(clients, time));
+        _failing = new FailingEndpoints(time);
         _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
     }
 
@@ -74,6 +76,10 @@ internal sealed class IngressForwarder : IDisposable
         catch (RouteLimitException e)
         {
             await RefuseAsync(context, e.Message);
+        }
+        catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
+        {
+            // The client has left while its request waited.
         }
         catch (TimeoutException)
         {
@@ -125,8 +131,14 @@ internal sealed class IngressForwarder : IDisposable
 
     private async Task ServeAsync(HttpContext context, IngressBackend backend, SentTarget sent, SentTarget target, ProxyHops hops)
     {
-        long bytes = RequestBytes + ConnectionMeter.HeadBytesOf(context.Request) + (4 * (target.Path.Length + target.Query.Length));
-        using TrafficBudget.Lease? lease = Budget.TryBegin(context.Connection.RemoteIpAddress, backend.Tenant, backend.Site, bytes);
+        RequestShape shape = RequestShape.Of(context);
+        long bytes = RequestBytes + shape.ReservedBytes + ConnectionMeter.HeadBytesOf(context.Request)
+            + (4 * (target.Path.Length + target.Query.Length));
+        IPAddress? client = context.Connection.RemoteIpAddress;
+        RequestTurns? turns = context.Features.Get<ConnectionMeter>()?.Turns;
+        TrafficBudget.Lease? early = turns is null ? null : Budget.TryBegin(client, backend.Tenant, backend.Site, bytes, Urgency.Early);
+        using IDisposable? turn = turns is null || early is not null ? null : await turns.TakeAsync(context.RequestAborted);
+        using TrafficBudget.Lease? lease = early ?? Budget.TryBegin(client, backend.Tenant, backend.Site, bytes);
         if (lease is null)
         {
             await RefuseAsync(context, "your address or this site has too many requests in progress");
@@ -154,13 +166,9 @@ internal sealed class IngressForwarder : IDisposable
         }
         else
         {
-            if (HasBody(context))
-            {
-                context.Request.Body = new MeteredStream(context.Request.Body, lease);
-            }
-
-            Transformer transformer = new(visit?.Target ?? target, backend, visit, hops, lease);
-            await (backend.Mirrors.Count == 0 || IsUpgrade(context) ? ForwardAsync(context, backend, transformer)
+            MeteredBodies bodies = new(context, shape, lease, _time);
+            Transformer transformer = new(visit?.Target ?? target, backend, visit, hops, lease, bodies);
+            await (backend.Mirrors.Count == 0 || shape.IsUpgrade ? ForwardAsync(context, backend, transformer)
                 : MirrorAsync(context, backend, lease, transformer));
         }
 
@@ -172,8 +180,6 @@ internal sealed class IngressForwarder : IDisposable
 
     private Task MirrorAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, Transformer transformer) =>
         _mirror.AroundAsync(context, backend, lease, transformer, () => ForwardAsync(context, backend, transformer));
-
-    private static bool HasBody(HttpContext context) => context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody != false;
 
     /// <summary>Removes what nginx drops: backends in the manner of CGI would read <c>X_Real_IP</c> as <c>X-Real-IP</c>.</summary>
     private static void RemoveUnderscored(IHeaderDictionary headers)
@@ -201,11 +207,10 @@ internal sealed class IngressForwarder : IDisposable
         }
     }
 
-    private static bool IsUpgrade(HttpContext context) => context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
-        || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
-
-    private static bool WasNotSent(HttpContext context) => context.GetForwarderErrorFeature()?.Exception
-        is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError };
+    /// <summary>True if an endpoint has refused the connection, or was silent until HttpClient's <c>ConnectTimeout</c>.</summary>
+    private static bool IsUnreachable(Exception? failure) => failure
+        is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError }
+        or OperationCanceledException { InnerException: TimeoutException };
 
     /// <summary>Changes the headers of the response, whether the backend or the ingress gives it.</summary>
     private static void ChangeResponse(HttpContext context, IngressBackend backend) => context.Response.OnStarting(() =>
@@ -270,12 +275,19 @@ internal sealed class IngressForwarder : IDisposable
             return new Answer(StatusCodes.Status413PayloadTooLarge, $"this route takes at most {tuning.BodyBytesMax} bytes");
         }
 
-        return backend.Endpoints.Count == 0 ? new Answer(backend.Code, backend.WhyNone) : null;
+        return null;
     }
 
     private async Task ForwardAsync(HttpContext context, IngressBackend backend, Transformer transformer)
     {
-        (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, IsUpgrade(context));
+        IReadOnlyList<EndPoint> endpoints = backend.Endpoints;
+        if (endpoints.Count == 0)
+        {
+            await WriteAsync(context, new Answer(backend.Code, backend.WhyNone));
+            return;
+        }
+
+        (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, transformer.Bodies.IsUpgrade);
 
         // YARP ends a request also when its client goes away.
         using CancellationTokenSource? late = backend.Rule?.Timeout is { } timeout && !isUpgrade ? new(timeout, _time) : null;
@@ -286,40 +298,65 @@ internal sealed class IngressForwarder : IDisposable
             Version = isHttp2 && !isUpgrade ? HttpVersion.Version20 : HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
-        int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
-        int first = stuck >= 0 ? stuck : backend.NextEndpoint(_table().Edition);
-        bool hasNoBody = !HasBody(context);
-        bool isRepeatable = context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE" or "CONNECT";
-        if (hasNoBody && !isRepeatable)
+        int stuck = backend.Tuning.Sticky?.Find(context.Request, endpoints) ?? -1;
+        int index = stuck >= 0 ? stuck : backend.NextEndpoint(_table().Edition, endpoints.Count);
+        Transfer? upload = transformer.Bodies.Upload;
+        bool isRepeatable = upload is null && context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE" or "CONNECT";
+        if (upload is null && !isRepeatable)
         {
             context.Request.ContentLength = 0; // HttpClient repeats a request without content if the backend closes the connection.
         }
 
-        for (int i = 0; i < (hasNoBody ? Math.Min(TriesMax, count) : 1); i++)
+        for (int tries = Math.Min(TriesMax, endpoints.Count); tries > 0; tries--, index++)
         {
-            EndPoint endpoint = backend.Endpoints[(first + i) % count];
-            transformer.Cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
+            index = _failing.NextUsable(backend.Tenant, endpoints, index);
+            EndPoint endpoint = endpoints[index];
+            transformer.Cookie = index != stuck ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
-            ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
-                transformer, late?.Token ?? CancellationToken.None);
-            if (error != ForwarderError.None && late?.IsCancellationRequested == true && !context.Response.HasStarted)
+            HttpMessageInvoker client = transformer.Bodies.MeterRequest(_clients.For(backend, endpoint));
+            ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), client, config, transformer,
+                late?.Token ?? CancellationToken.None);
+            if (error == ForwarderError.None || context.Response.HasStarted)
+            {
+                _failing.NoteAnswer(backend.Tenant, endpoint);
+                return;
+            }
+
+            if (late?.IsCancellationRequested == true)
             {
                 context.Response.StatusCode = StatusCodes.Status504GatewayTimeout;
                 return;
             }
 
-            if (error != ForwarderError.Request || context.Response.HasStarted || !(isRepeatable || WasNotSent(context)))
+            if (error == ForwarderError.RequestBodyClient && upload?.HasWriteFailed == true)
+            {
+                bool isLate = context.Response.StatusCode == StatusCodes.Status408RequestTimeout;
+                context.Response.StatusCode = isLate ? StatusCodes.Status504GatewayTimeout : StatusCodes.Status502BadGateway;
+                return;
+            }
+
+            Exception? failure = context.GetForwarderErrorFeature()?.Exception;
+            if (IsUnreachable(failure))
+            {
+                _failing.NoteFailure(backend.Tenant, endpoint);
+            }
+
+            bool wasNotSent = upload?.HasBegun != true
+                && (IsUnreachable(failure) || failure is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError });
+            if (!wasNotSent && !(isRepeatable && error == ForwarderError.Request))
             {
                 return;
             }
         }
     }
 
-    private sealed class Transformer(SentTarget target, IngressBackend backend, Visit? visit, ProxyHops hops, TrafficBudget.Lease lease)
-        : HttpTransformer
+    private sealed class Transformer(SentTarget target, IngressBackend backend, Visit? visit, ProxyHops hops, TrafficBudget.Lease lease,
+        MeteredBodies bodies) : HttpTransformer
     {
-        /// <summary>A body up to this size fits into the connection's own buffer.</summary>
-        private const int SmallBodyBytes = 4096;
+        /// <summary>A response's head up to this size is part of <see cref="RequestBytes"/>.</summary>
+        private const int SmallHeadBytes = 4096;
+
+        public MeteredBodies Bodies => bodies;
 
         /// <summary>The sticky cookie for the endpoint of this try.</summary>
         public string? Cookie { get; set; }
@@ -373,10 +410,7 @@ internal sealed class IngressForwarder : IDisposable
             if (response is not null)
             {
                 ConnectionHeader.RemoveNamed(response, context.Response.Headers);
-                if (context.Response.ContentLength is not <= SmallBodyBytes || IsUpgrade(context))
-                {
-                    response.Content = new MeteredContent(response.Content, lease);
-                }
+                bodies.MeterResponse(response);
             }
 
             if (Cookie is not null && response is not null)
@@ -386,7 +420,7 @@ internal sealed class IngressForwarder : IDisposable
 
             if (context.Response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase) == true)
             {
-                await context.Response.Body.FlushAsync(cancellation); // The first event may be far off.
+                await context.Response.BodyWriter.FlushAsync(cancellation); // The first event may be far off.
             }
 
             return hasBody;
@@ -404,7 +438,8 @@ internal sealed class IngressForwarder : IDisposable
                 }
             }
 
-            return count > IngressPort.HeadersMax || (length > SmallBodyBytes && !lease.TryGrow(4 * length));
+            bool hasRoom = length <= SmallHeadBytes || lease.TryGrow(4 * length) || lease.TryBuffer(4 * length, Urgency.Established);
+            return count > IngressPort.HeadersMax || !hasRoom;
         }
     }
 }

@@ -8,6 +8,7 @@ using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Certificates;
+using Kapell.Traffic.Gateways;
 using Kapell.Transport.Polling;
 using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Builder;
@@ -35,6 +36,9 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
 
     /// <summary>The memory of a connection with one read buffer, and what TLS and HTTP/2 add.</summary>
     private const int ConnectionBytes = 32 << 10, TlsBytes = 64 << 10, Http2Bytes = 48 << 10;
+
+    /// <summary>Enough for a small response. A larger one waits for the kernel, and is charged meanwhile.</summary>
+    private const int UnsentBytesMax = 4096;
 
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2), FirstBytesTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan LastRequestsFor = TimeSpan.FromSeconds(10), LastBytesTimeout = TimeSpan.FromMinutes(5);
@@ -132,7 +136,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
                 l.Use(next => connection => AdmitAsync(connection, next));
                 _ = certificates is null ? (IConnectionBuilder)l.Use(next => connection => DetectHttp2Async(connection, next))
                     : Routed(l).UseHttps(
-                        new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Greet });
+                        new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = GreetAsync });
                 l.Use(next => connection => MeterAsync(connection, next));
             });
         });
@@ -191,6 +195,11 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return;
         }
 
+        if (Platform.IsLinux && connection.Features.Get<PolledWriter>() is { } writer)
+        {
+            writer.UnsentBytesMax = UnsentBytesMax;
+        }
+
         connection.Features.Set(lease);
         await next(connection);
 
@@ -205,30 +214,29 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         }
     }
 
-    private Task MeterAsync(ConnectionContext connection, ConnectionDelegate next)
+    private async Task MeterAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         TrafficBudget.Lease lease = connection.Features.GetRequiredFeature<TrafficBudget.Lease>();
         bool isHttp2 = connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true;
         if (isHttp2 && !lease.TryGrow(Http2Bytes))
         {
-            return Task.CompletedTask;
+            lease.NoteRefusal();
+            return;
         }
 
-        ConnectionMeter meter = new(connection, lease, isHttp2 ? new Http2Usage(time) : null);
+        using ConnectionMeter meter = new(connection, lease, isHttp2 ? new Http2Usage(time) : null, time);
         connection.Transport = meter;
         connection.Features.Set(meter);
-        return next(connection);
+        await next(connection);
     }
 
-    private ValueTask<SslServerAuthenticationOptions> Greet(TlsHandshakeCallbackContext hello)
+    private async ValueTask<SslServerAuthenticationOptions> GreetAsync(TlsHandshakeCallbackContext hello)
     {
         string host = hello.ClientHelloInfo.ServerName ?? "";
-        SslServerAuthenticationOptions handshake = new()
-        {
-            ServerCertificateContext = Router?.CertificateFor(address.Port, host) ?? certificates!.For(host),
-        };
+        SecretCertificate certificate = Router?.CertificateFor(address.Port, host) ?? certificates!.For(host);
+        SslServerAuthenticationOptions handshake = new() { ServerCertificateContext = await certificates!.LoadAsync(certificate) };
         ServerTlsRules.Usual.ApplyTo(handshake);
-        return ValueTask.FromResult(handshake);
+        return handshake;
     }
 
     private ListenOptions Routed(ListenOptions port)

@@ -10,8 +10,8 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Traffic.Ingress;
 
 /// <summary>
-/// The routing table of all Ingresses and Gateway API routes: it matches the host first, then the longest path. Immutable, and rebuilt
-/// after each change.
+/// The routing table of all Ingresses and Gateway API routes: it matches the host first, then the longest path. It is rebuilt after
+/// each change, except one of endpoints.
 /// </summary>
 internal sealed class IngressTable
 {

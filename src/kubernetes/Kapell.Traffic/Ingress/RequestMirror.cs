@@ -1,7 +1,6 @@
 using System.Net;
 using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 using Yarp.ReverseProxy.Forwarder;
 
 namespace Kapell.Traffic.Ingress;
@@ -22,17 +21,17 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
     public async Task AroundAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, HttpTransformer transformer,
         Func<Task> forward)
     {
-        bool hasBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody != false;
+        bool hasBody = RequestShape.Of(context).HasBody;
         await using Recording body = new(context.Request.Body, lease);
         context.Request.Body = body;
         await forward();
         long turn = Interlocked.Increment(ref _turn);
         foreach ((IngressBackend mirror, double share) in backend.Mirrors)
         {
-            if (turn * GoldenRatio % 1 < share && mirror.Endpoints.Count > 0 && (!hasBody || body.IsComplete)
-                && _pendingBytes < PendingBytesMax)
+            IReadOnlyList<EndPoint> endpoints = mirror.Endpoints;
+            if (turn * GoldenRatio % 1 < share && endpoints.Count > 0 && (!hasBody || body.IsComplete) && _pendingBytes < PendingBytesMax)
             {
-                EndPoint endpoint = mirror.Endpoints[(int)(turn % mirror.Endpoints.Count)];
+                EndPoint endpoint = endpoints[(int)(turn % endpoints.Count)];
                 HttpRequestMessage copy = new()
                 {
                     Method = HttpMethod.Parse(context.Request.Method),

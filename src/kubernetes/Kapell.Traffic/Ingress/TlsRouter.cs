@@ -1,6 +1,5 @@
 using System.IO.Pipelines;
 using System.Net;
-using System.Net.Security;
 using System.Net.Sockets;
 using Kapell.Client.Certificates;
 using Kapell.Traffic.Gateways;
@@ -20,10 +19,10 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
 
     public IngressTunnel? Tunnel { get; init; }
 
-    public SslStreamCertificateContext CertificateFor(int port, string host)
+    public SecretCertificate CertificateFor(int port, string host)
     {
         GatewayPlan? plan = table().Routes?.Plan;
-        SslStreamCertificateContext[] offered = [.. (plan?.ListenersFor(port, Hostnames.Covering(host)) ?? [])
+        SecretCertificate[] offered = [.. (plan?.ListenersFor(port, Hostnames.Covering(host)) ?? [])
             .Where(static l => l.Broken is null).SelectMany(static l => l.Certificates)];
         bool isName = offered.Length > 0 && Uri.CheckHostName(host) == UriHostNameType.Dns;
         return offered.FirstOrDefault(c => isName && c.TargetCertificate.MatchesHostname(host))
@@ -72,7 +71,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
 
         connection.Features.Get<TrafficBudget.Lease>()?.Enter();
         IReadOnlyList<EndPoint> endpoints = backend.Endpoints;
-        int first = endpoints.Count == 0 ? 0 : backend.NextEndpoint(table().Edition);
+        int first = endpoints.Count == 0 ? 0 : backend.NextEndpoint(table().Edition, endpoints.Count);
         for (int i = 0; i < Math.Min(endpoints.Count, IngressForwarder.TriesMax); i++)
         {
             using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -97,8 +96,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
     {
         // The relay has no idle timeout, so keep-alive probes find a peer that has vanished.
         await using NetworkStream backend = new(TcpKeepAlive.Enable(socket));
-        RelayEnd client = new(new MeteredStream(connection.Transport.Input.AsStream(leaveOpen: true), lease),
-            connection.Transport.Output.AsStream(leaveOpen: true));
-        await ByteRelay.RunAsync(client, new(new MeteredStream(backend, lease), backend), HalfClosedTimeout, time, CancellationToken.None);
+        RelayEnd client = new(connection.Transport.Input.AsStream(leaveOpen: true), connection.Transport.Output.AsStream(leaveOpen: true));
+        await MeteredRelay.RunAsync(client, backend, lease, HalfClosedTimeout, time, CancellationToken.None);
     }
 }

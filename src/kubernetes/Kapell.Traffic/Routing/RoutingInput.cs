@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Machinery;
+using Kapell.Traffic.Gateways;
 
 namespace Kapell.Traffic.Routing;
 
@@ -10,6 +11,9 @@ internal sealed record RoutingInput(
     IngressSettings Settings, IReadOnlyList<KubeObject> Objects, IReadOnlySet<ObjectKey> ClosedServices, RecordedQueries Queries)
 {
     private const int Format = 1;
+
+    /// <summary>For each Secret's UID, whether its certificate is valid. The controller finds out, so the process need not.</summary>
+    private readonly Dictionary<string, bool> _certificates = [];
 
     /// <param name="former">Its unchanged objects are used again, and with them their parsed certificates and TLS sessions.</param>
     /// <exception cref="InvalidDataException">The bytes have another format.</exception>
@@ -44,7 +48,29 @@ internal sealed record RoutingInput(
             input.Queries.Answers.Add(new ObjectQuery(reader.ReadString(), ReadKey()), ReadAll(ReadObject));
         }
 
+        // Tables of earlier releases end here.
+        for (int left = reader.BaseStream.Position < bytes.Length ? reader.ReadInt32() : 0; left > 0; left--)
+        {
+            input._certificates[reader.ReadString()] = reader.ReadBoolean();
+        }
+
+        foreach (EndpointChange change in EndpointChange.ReadAll(new ArraySegment<byte>(bytes)[(int)reader.BaseStream.Position..]))
+        {
+            input.Queries.Answers[change.Query] = change.Slices;
+        }
+
         return input;
+    }
+
+    /// <inheritdoc cref="SecretCertificate.IsValid"/>
+    public bool IsValidCertificate(SecretCertificate certificate)
+    {
+        if (!_certificates.TryGetValue(certificate.SecretUid, out bool isValid))
+        {
+            isValid = _certificates[certificate.SecretUid] = SecretCertificate.IsValid(certificate);
+        }
+
+        return isValid;
     }
 
     /// <summary>True if the other input would give the same table.</summary>
@@ -88,6 +114,11 @@ internal sealed record RoutingInput(
             writer.Write(answer.Key.Kind);
             WriteKey(answer.Key.Key);
             WriteAll(answer.Value, WriteObject);
+        });
+        WriteAll(_certificates, certificate =>
+        {
+            writer.Write(certificate.Key);
+            writer.Write(certificate.Value);
         });
         return bytes.ToArray();
     }

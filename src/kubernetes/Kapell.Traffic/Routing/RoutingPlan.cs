@@ -7,10 +7,12 @@ namespace Kapell.Traffic.Routing;
 
 /// <summary>
 /// The table, certificates and ports for one input. The controller builds it for the objects' status and events, and the traffic process
-/// builds the same one to serve. Immutable.
+/// builds the same one to serve. Only its endpoints change.
 /// </summary>
 internal sealed class RoutingPlan
 {
+    private readonly BackendIndex _backends;
+
     /// <param name="certificates">Takes the Ingresses' certificates.</param>
     /// <param name="edition">See <see cref="IngressTable.Edition"/>.</param>
     public RoutingPlan(RoutingInput input, IngressCertificates certificates, ulong edition)
@@ -29,9 +31,11 @@ internal sealed class RoutingPlan
             Balanced = port => SharedPorts.Any(p => p.Number == port) ? [] : source(new(ObjectQuery.Balancers, new("", $"{port}"))),
         };
         AnnotationSources sources = SourcesOf(source, settings) with { ClosedServices = input.ClosedServices };
-        Gateways = new GatewayPlan(new GatewayInput(others, Find), ingresses, ports, new RouteGuards(ingresses, sources).Unenforced);
-        Table = new IngressTable(ingresses, BackendsOf(source).Find, sources, Gateways) { Edition = edition, Cluster = settings.Cluster };
-        RefusedCertificates = certificates.Take(ingresses, sources.Secret, Gateways);
+        GatewayInput ofGateways = new(others, Find) { IsValidCertificate = input.IsValidCertificate };
+        _backends = BackendsOf(source);
+        Gateways = new GatewayPlan(ofGateways, ingresses, ports, new RouteGuards(ingresses, sources).Unenforced);
+        Table = new IngressTable(ingresses, _backends.Find, sources, Gateways) { Edition = edition, Cluster = settings.Cluster };
+        RefusedCertificates = certificates.Take(ingresses, sources.Secret, Gateways, input.IsValidCertificate);
 
         // A listener's selector asks for a rule's namespace when a request comes.
         foreach (KubeObject item in Gateways.Gateways.Count > 0 ? input.Objects : [])
@@ -67,6 +71,20 @@ internal sealed class RoutingPlan
 
     public static BackendIndex BackendsOf(ObjectSource source) =>
         new(key => One(source, "Service", key), key => source(new ObjectQuery(ObjectQuery.Slices, key)));
+
+    /// <summary>Gives a Service's new endpoints to the rules that name it, while they serve. Calls must not overlap.</summary>
+    public void Apply(EndpointChange change)
+    {
+        if (Uses(change))
+        {
+            _backends.Change(change.Service, change.Slices);
+            Input.Queries.Answers[change.Query] = change.Slices; // Replacing a value does not disturb a dictionary's readers.
+        }
+    }
+
+    /// <summary>True if a rule names the Service, and has other slices so far.</summary>
+    public bool Uses(EndpointChange change) =>
+        Input.Queries.Answers.TryGetValue(change.Query, out IReadOnlyList<KubeObject>? former) && !former.SequenceEqual(change.Slices);
 
     public KubeObject? Find(string kind, ObjectKey key) => One(Input.Queries.Find, kind, key);
 

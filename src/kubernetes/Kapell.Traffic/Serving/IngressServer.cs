@@ -78,6 +78,13 @@ internal sealed partial class IngressServer : IDataPlane, IAsyncDisposable
 
     public async Task<byte[]> ApplyAsync(byte[] table, CancellationToken cancellation)
     {
+        if (EndpointChange.Begins(table))
+        {
+            RoutingPlan served = _plan ?? throw new InvalidDataException("there is no table to change");
+            served.Apply(EndpointChange.ReadAll(table).Single());
+            return [];
+        }
+
         RoutingPlan plan = new(RoutingInput.Read(table, _plan?.Input), Certificates, (ulong)_time.GetTimestamp());
         return JsonSerializer.SerializeToUtf8Bytes(await ServeAsync(plan, cancellation), TrafficJson.Default.PortFaults);
     }
@@ -174,7 +181,10 @@ internal sealed partial class IngressServer : IDataPlane, IAsyncDisposable
         _metrics.WriteTo(text);
         text.Gauge("kapell_ingress_budget_bytes", "The memory that connections and requests may hold.", _budget.BytesMax);
         text.Gauge("kapell_ingress_budget_used_bytes", "The memory that connections and requests hold, by estimate.", _budget.UsedBytes);
-        text.Counter("kapell_ingress_budget_refusals_total", "Connections and requests that were refused or cut.", _budget.Refusals);
+        text.Gauge("kapell_ingress_buffers_bytes", "The memory for the buffers of transfers.", _budget.BufferBytesMax);
+        text.Gauge("kapell_ingress_buffers_used_bytes", "The memory that those buffers hold, by estimate.", _budget.BufferedBytes);
+        text.Counter("kapell_ingress_budget_refusals_total", "Connections and requests that were refused or closed.",
+            _budget.Refusals + _budget.Evictions);
         text.Counter("kapell_ingress_access_log_lost_total", "Lines that the access log could not write.", AccessLog?.LostLines ?? 0);
         await context.Response.BodyWriter.FlushAsync(context.RequestAborted);
     }

@@ -11,7 +11,7 @@ namespace Kapell.Transport.Polling;
 [SupportedOSPlatform("linux")]
 internal sealed class PolledWriter(PolledStream stream) : PipeWriter
 {
-    private const int BufferBytesMin = 4096, UnsentBytesMax = 64 << 10;
+    private const int BufferBytesMin = 4096;
     private byte[] _buffer = [];
     private int _written, _unsent;
     private Task _sending = Task.CompletedTask; // the last flush, which follows all earlier ones
@@ -19,6 +19,9 @@ internal sealed class PolledWriter(PolledStream stream) : PipeWriter
 
     /// <summary>While true, a flush sends nothing, so that several TLS records share a system call. Flush again afterwards.</summary>
     public bool IsCorked { get; set; }
+
+    /// <summary>A flush waits while the buffers that the kernel has not taken are larger than this.</summary>
+    public int UnsentBytesMax { get; set; } = 64 << 10;
 
     public override bool CanGetUnflushedBytes => true;
 

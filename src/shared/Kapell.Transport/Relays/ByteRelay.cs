@@ -6,10 +6,16 @@ namespace Kapell.Transport.Relays;
 /// <summary>One side of a relay.</summary>
 internal readonly record struct RelayEnd(Stream Input, Stream Output)
 {
-    /// <summary>Ends the output of a stream that is no socket, such as TLS, and leaves its input open.</summary>
-    public Func<Task>? HalfClose { get; init; }
+    /// <summary>Ends the output and leaves the input open. Set it for a stream that is no socket, such as TLS.</summary>
+    public Func<Task>? HalfClose { get; init; } = Output is NetworkStream socket ? () => EndSending(socket) : null;
 
     public static implicit operator RelayEnd(Stream connection) => new(connection, connection);
+
+    private static Task EndSending(NetworkStream connection)
+    {
+        connection.Socket.Shutdown(SocketShutdown.Send);
+        return Task.CompletedTask;
+    }
 }
 
 /// <summary>Copies bytes in both directions between two connections. An idle relay holds no buffer.</summary>
@@ -18,8 +24,8 @@ internal static class ByteRelay
     private const int BufferBytes = 64 << 10;
 
     /// <summary>
-    /// Relays until both directions have ended or one has failed. A half-close is passed on to a <see cref="NetworkStream"/> or through
-    /// <see cref="RelayEnd.HalfClose"/>; otherwise it ends the relay. The caller closes the connections.
+    /// Relays until both directions have ended or one has failed. A half-close is passed on through
+    /// <see cref="RelayEnd.HalfClose"/>; without that it ends the relay. The caller closes the connections.
     /// </summary>
     /// <param name="halfClosedMax">How long the other direction may go on after a half-close; may be infinite.</param>
     /// <returns>True if both senders have finished, false if the relay cut one off or a connection broke.</returns>
@@ -32,8 +38,7 @@ internal static class ByteRelay
         Task<bool> down = TryCopyAsync(back.Input, front, ending.Token);
         Task<bool> first = await Task.WhenAny(up, down);
         RelayEnd receiver = first == up ? back : front;
-        bool canHalfClose = receiver.Output is NetworkStream || receiver.HalfClose is not null;
-        bool isHalfClosed = first.IsCompletedSuccessfully && await first && canHalfClose;
+        bool isHalfClosed = first.IsCompletedSuccessfully && await first && receiver.HalfClose is not null;
         if (isHalfClosed && halfClosedMax != TimeSpan.Zero)
         {
             late.CancelAfter(halfClosedMax);
@@ -76,7 +81,6 @@ internal static class ByteRelay
         try
         {
             await CopyAsync(from, to.Output, cancellation);
-            (to.Output as NetworkStream)?.Socket.Shutdown(SocketShutdown.Send);
             if (to.HalfClose is { } halfClose)
             {
                 await halfClose().WaitAsync(cancellation);

@@ -16,6 +16,10 @@ internal interface ITrafficProcess
     /// <exception cref="IOException">The process does not start or answer.</exception>
     Task<byte[]> ApplyAsync(byte[] table, CancellationToken cancellation);
 
+    /// <summary>Sends a small change of the last table, and appends it to the saved one.</summary>
+    /// <returns>False if that has failed. The caller then applies a whole table.</returns>
+    Task<bool> TryAmendAsync(byte[] change, CancellationToken cancellation);
+
     /// <summary>As <see cref="IDataPlane.NextNewsAsync"/>.</summary>
     /// <returns>Null if the process has ended. The caller then applies its table again.</returns>
     Task<byte[]?> NextNewsAsync(CancellationToken cancellation);

@@ -9,26 +9,38 @@ namespace Kapell.Transport.Traffic;
 /// Shares a server's memory and descriptors between visitors. A client, a site and a tenant may each hold only a multiple of what is
 /// still free (the dynamic thresholds of switches' buffers), so no flood takes all, and a newcomer always finds room. Thread-safe.
 /// </summary>
+/// <remarks>
+/// The buffers of transfers are shared out in the same way, from a further quarter of <paramref name="bytesMax"/>. So large buffers never
+/// cost a request its admission, and admitted requests never take the buffers of others.
+/// </remarks>
 /// <param name="socketsMax">The descriptors for visitors. Each lease counts as at least one.</param>
 internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 {
-    /// <summary>The multiples of the free bytes. Each exceeds the one within it by more than <see cref="Established"/>.</summary>
+    /// <summary>The multiples of the free bytes. Each exceeds the one within it by more than <see cref="Urgency.Established"/>.</summary>
     private const double OfClientAtSite = 1, OfSite = 2, OfTenant = 4, OfClient = 3, OfIdle = 3;
 
-    /// <summary>Raises the shares for work in progress, so that new requests are refused before a transfer is cut.</summary>
-    private const double Established = 1.5;
+    /// <summary>The longest time between two tries of a charge that waits.</summary>
+    public static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(250);
 
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(1);
     private readonly Lock _gate = new(); // guards the following fields, and all accounts and leases
     private readonly Dictionary<Key, Account> _accounts = [];
     private readonly LinkedList<Lease> _idle = new(); // oldest first
-    private long _used, _idleBytes, _refusals;
+    private long _used, _buffered, _idleBytes, _refusals, _evictions;
 
     public long BytesMax => bytesMax;
 
     public long UsedBytes => Volatile.Read(ref _used);
 
-    /// <summary>The connections, requests and buffers that were refused or evicted so far.</summary>
+    public long BufferBytesMax => bytesMax / 4;
+
+    public long BufferedBytes => Volatile.Read(ref _buffered);
+
+    /// <summary>The connections and requests that were refused so far.</summary>
     public long Refusals => Volatile.Read(ref _refusals);
+
+    /// <summary>The idle connections that were closed to make room.</summary>
+    public long Evictions => Volatile.Read(ref _evictions);
 
     /// <summary>Creates a budget with half of this process's descriptors, which leaves the rest to pooled connections.</summary>
     public static TrafficBudget Of(long bytesMax)
@@ -38,6 +50,15 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
             ? File.ReadLines("/proc/self/limits").FirstOrDefault(static l => l.StartsWith(Label, StringComparison.Ordinal)) : null;
         bool isLimited = long.TryParse(line?[Label.Length..].TrimStart().Split(' ')[0], out long files);
         return new TrafficBudget(bytesMax, isLimited ? files / 2 : long.MaxValue);
+    }
+
+    /// <summary>Tries a charge again and again, with growing pauses, until it succeeds.</summary>
+    public static async Task WaitForRoomAsync(Func<bool> tryCharge, TimeProvider time, CancellationToken cancellation)
+    {
+        for (TimeSpan pause = FirstPause; !tryCharge(); pause = pause < PauseMax / 2 ? 2 * pause : PauseMax)
+        {
+            await Task.Delay(pause, time, cancellation);
+        }
     }
 
     /// <summary>Identifies a client: by its IPv4 address, or by its IPv6 network of 64 bits, in which it can choose any address.</summary>
@@ -58,19 +79,19 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
     public Lease? TryConnect(IPAddress? address, long bytes, Action evict)
     {
         ulong client = ClientOf(address);
-        return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, "")], bytes, evict);
+        return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, "")], bytes, Urgency.New, evict);
     }
 
     /// <summary>Admits a request or a relay. Returns null if there is no room.</summary>
     /// <param name="site">Unique among the sites of all tenants, and not empty.</param>
-    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes)
+    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes, double urgency = Urgency.New)
     {
         ulong client = ClientOf(address);
         return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, site), new(OfSite, 0, site), new(OfTenant, 0, tenant)],
-            bytes, evict: null);
+            bytes, urgency, evict: null);
     }
 
-    private Lease? TryAdmit(ReadOnlySpan<Key> keys, long bytes, Action? evict)
+    private Lease? TryAdmit(ReadOnlySpan<Key> keys, long bytes, double urgency, Action? evict)
     {
         Account[] accounts = new Account[keys.Length];
         Lease lease = new(this, accounts, evict);
@@ -85,16 +106,21 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
             SetIdle(lease, evict is not null);
         }
 
-        if (TryCharge(lease, Math.Max(bytes, bytesMax / socketsMax), priority: 1))
+        if (TryCharge(lease, Math.Max(bytes, bytesMax / socketsMax), urgency))
         {
             return lease;
+        }
+
+        if (urgency >= Urgency.New)
+        {
+            Interlocked.Increment(ref _refusals);
         }
 
         lease.Dispose();
         return null;
     }
 
-    private bool TryCharge(Lease lease, long bytes, double priority)
+    private bool TryCharge(Lease lease, long bytes, double urgency)
     {
         while (true)
         {
@@ -107,7 +133,7 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
                 }
 
                 long free = bytesMax - _used - bytes;
-                Account? full = FirstFull(lease, bytes, free * priority);
+                Account? full = FirstFull(lease, bytes, free * urgency);
                 bool hasManyIdle = _idleBytes > OfIdle * free;
                 if (full is null && !hasManyIdle)
                 {
@@ -116,11 +142,10 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
                 }
 
                 // A client that is over its share loses its own idle connections, and never those of others.
-                _refusals++;
                 bool isClientFull = full is not null && (full == lease.Client || lease.Evict is not null);
                 victim = hasManyIdle ? _idle.First?.Value : null;
                 victim ??= isClientFull ? lease.Client.Idle.First?.Value : null;
-                if (victim is null || victim == lease)
+                if (victim is null || victim == lease || urgency < Urgency.New)
                 {
                     return false;
                 }
@@ -128,8 +153,39 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
                 End(victim);
             }
 
+            Interlocked.Increment(ref _evictions);
             victim.Evict?.Invoke();
         }
+    }
+
+    private bool TryBuffer(Lease lease, long bytes, double urgency)
+    {
+        lock (_gate)
+        {
+            double free = urgency * (BufferBytesMax - _buffered - bytes);
+            foreach (Account account in lease.Accounts)
+            {
+                if (bytes > 0 && account.Buffered + bytes > account.Key.Share * free)
+                {
+                    return false;
+                }
+            }
+
+            AddBuffered(lease, lease.HasEnded ? 0 : bytes);
+            return true;
+        }
+    }
+
+    private void AddBuffered(Lease lease, long bytes)
+    {
+        _buffered += bytes;
+        lease.Buffered += bytes;
+        foreach (Account account in lease.Accounts)
+        {
+            account.Buffered += bytes;
+        }
+
+        Check.That(lease.Buffered >= 0 && _buffered <= BufferBytesMax);
     }
 
     private static Account? FirstFull(Lease lease, long bytes, double free)
@@ -189,6 +245,7 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 
         SetIdle(lease, false);
         Add(lease, -lease.Bytes);
+        AddBuffered(lease, -lease.Buffered);
         lease.HasEnded = true;
         foreach (Account account in lease.Accounts)
         {
@@ -207,6 +264,8 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
         public Key Key => key;
 
         public long Bytes { get; set; }
+
+        public long Buffered { get; set; }
 
         public int Leases { get; set; }
 
@@ -230,13 +289,39 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 
         internal long Bytes { get; set; }
 
+        internal long Buffered { get; set; }
+
         internal bool HasEnded { get; set; }
 
         internal LinkedListNode<Lease> AmongAll => field ??= new(this);
 
         internal LinkedListNode<Lease> AmongClients => field ??= new(this);
 
-        public bool TryGrow(long bytes) => budget.TryCharge(this, bytes, IsIdle ? 1 : Established);
+        public bool TryGrow(long bytes) => budget.TryCharge(this, bytes, IsIdle ? Urgency.New : Urgency.Established);
+
+        /// <summary>Takes room for buffers. Negative bytes give it back, which always succeeds.</summary>
+        public bool TryBuffer(long bytes, double urgency) => budget.TryBuffer(this, bytes, urgency);
+
+        /// <summary>Takes room for the buffers without which a transfer cannot go on, as soon as others have freed it.</summary>
+        public Task BufferAsync(long bytes, TimeProvider time, CancellationToken cancellation) => TryBuffer(bytes, Urgency.Established)
+            ? Task.CompletedTask : WaitForRoomAsync(() => TryBuffer(bytes, Urgency.Established), time, cancellation);
+
+        /// <summary>Returns an empty lease of the same client, site and tenant.</summary>
+        public Lease Sibling()
+        {
+            lock (budget._gate)
+            {
+                foreach (Account account in HasEnded ? [] : accounts)
+                {
+                    account.Leases++;
+                }
+
+                return new Lease(budget, accounts, evict: null) { HasEnded = HasEnded };
+            }
+        }
+
+        /// <summary>Counts a connection that is given up for lack of room.</summary>
+        public void NoteRefusal() => Interlocked.Increment(ref budget._refusals);
 
         public void Shrink(long bytes)
         {

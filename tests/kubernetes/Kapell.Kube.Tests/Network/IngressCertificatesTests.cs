@@ -1,4 +1,3 @@
-using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -28,7 +27,7 @@ public sealed class IngressCertificatesTests
         using IngressCertificates certificates = new(TimeProvider.System);
         KubeObject[] ingresses = [Ingress("shop", "2026-01-01", "a.example")];
         certificates.Take(ingresses, Secret);
-        SslStreamCertificateContext first = certificates.For("a.example");
+        SecretCertificate first = certificates.For("a.example");
         certificates.Take(ingresses, Secret);
         Assert.Same(first, certificates.For("a.example"));
         certificates.Take([], Secret);

@@ -1,6 +1,9 @@
 using System.Net;
+using System.Net.Sockets;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Kapell.Traffic.Ingress;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
@@ -161,6 +164,67 @@ public sealed class IngressForwarderTests : IAsyncLifetime
         }
 
         Assert.All([first, second], static pod => Assert.Equal(["GET /a HTTP/1.1", "GET /b HTTP/1.1"], pod.Requests.Select(r => r[0])));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_request_that_never_arrived_goes_to_the_next_endpoint_with_its_body(bool isSilent)
+    {
+        // A listener whose queue is full drops further handshakes.
+        using Socket failing = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        using TcpClient queued = new();
+        failing.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        if (isSilent)
+        {
+            failing.Listen(0);
+            await queued.ConnectAsync((IPEndPoint)failing.LocalEndPoint!, Cancel);
+        }
+
+        await using IngressPort echo =
+            new(new(IPAddress.Loopback, 0), null, c => c.Request.Body.CopyToAsync(c.Response.Body), TimeProvider.System);
+        Assert.Null(await echo.OpenAsync(Cancel));
+        EndPoint[] pods = [failing.LocalEndPoint!, new IPEndPoint(IPAddress.Loopback, echo.Number)];
+        KubeObject ingress = YamlObject.Of("{metadata: {name: web}, spec: {defaultBackend: {service: {name: web}}}}");
+        _table = new([ingress], (_, _) => new("", pods), new(static _ => null, static _ => null));
+        for (int i = 0; i < 4; i++)
+        {
+            using HttpResponseMessage response = await _client.PostAsync(Url, new StringContent("a=b"), Cancel);
+            Assert.Equal((HttpStatusCode.OK, "a=b"), (response.StatusCode, await response.Content.ReadAsStringAsync(Cancel)));
+        }
+    }
+
+    [Fact]
+    public void A_failing_endpoint_is_avoided_until_one_request_has_tried_it_again()
+    {
+        FakeTimeProvider clock = new();
+        FailingEndpoints failing = new(clock);
+        EndPoint[] pods = [IPEndPoint.Parse("192.0.2.1:80"), IPEndPoint.Parse("192.0.2.2:80")];
+        int Next(string tenant = "shop") => failing.NextUsable(tenant, pods, start: 0);
+        failing.NoteFailure("shop", pods[0]);
+        Assert.Equal((1, 0), (Next(), Next("blog")));
+        clock.Advance(TimeSpan.FromSeconds(10));
+        Assert.Equal((0, 1), (Next(), Next()));
+        failing.NoteFailure("shop", pods[1]);
+        Assert.Equal(1, failing.NextUsable("shop", pods, start: 1));
+        failing.NoteAnswer("shop", pods[0]);
+        Assert.Equal(0, failing.NextUsable("shop", pods, start: 1));
+    }
+
+    [Fact]
+    public async Task A_backend_that_closes_during_an_upload_gives_502()
+    {
+        using ScriptedBackend backend = Route(static _ => "$");
+        using HttpRequestMessage request = new(HttpMethod.Post, Url)
+        {
+            Content = new ByteArrayContent(new byte[32 << 20]),
+            Version = HttpVersion.Version20,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        Task<HttpResponseMessage> answer = _client.SendAsync(request, Cancel);
+        await Wait.UntilAsync(() => !backend.Requests.IsEmpty);
+        backend.Dispose();
+        Assert.Equal(HttpStatusCode.BadGateway, (await answer).StatusCode);
     }
 
     private ScriptedBackend Route(Func<int, string> answer, string annotations = "", int endpoints = 1)

@@ -42,7 +42,7 @@ public sealed class IngressLimitTests : IAsyncDisposable
             });
         }
 
-        await Wait.UntilAsync(() => _site.Budget.Refusals >= 20, () => $"{_site.Budget.Refusals} refusals");
+        await Wait.UntilAsync(() => _site.Budget.Refusals + _site.Budget.Evictions >= 20, () => $"{_site.Budget.Refusals} refusals");
         Assert.StartsWith("HTTP/1.1 200", await _site.GetAsync(), StringComparison.Ordinal);
         flood.ForEach(static client => client.Dispose());
         await Wait.UntilAsync(() => _site.Budget.UsedBytes == 0, () => $"{_site.Budget.UsedBytes} bytes");

@@ -1,13 +1,18 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
+using System.Net.WebSockets;
 using System.Text;
 using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Ingress;
 using Kapell.Traffic.Steps;
 using Kapell.Transport.Traffic;
+using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.WebSockets;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -112,11 +117,43 @@ internal sealed class IngressSite : IAsyncDisposable
         await _next.DisposeAsync();
     }
 
+    private static async Task SendBytesAsync(HttpResponse response, int length)
+    {
+        byte[] block = new byte[32 << 10];
+        response.ContentLength = length;
+        for (int left = length; left > 0; left -= block.Length)
+        {
+            await response.Body.WriteAsync(block.AsMemory(0, Math.Min(left, block.Length)));
+        }
+    }
+
+    private static async Task CountAsync(HttpContext context)
+    {
+        using MemoryStream body = new();
+        await context.Request.Body.CopyToAsync(body);
+        await context.Response.WriteAsync($"{body.Length}");
+    }
+
+    private static async Task EchoMessagesAsync(HttpContext context)
+    {
+        await using WebSocketStream socket =
+            WebSocketStream.Create(await context.WebSockets.AcceptWebSocketAsync(), WebSocketMessageType.Binary, ownsWebSocket: true);
+        await socket.CopyToAsync(socket);
+    }
+
     private static Task EchoAsync(HttpContext context, string name)
     {
-        if (context.Request.Path == "/stall")
+        switch (context.Request.Path.Value)
         {
-            return Task.Delay(Timeout.Infinite, context.RequestAborted);
+            case "/stall":
+                return Task.Delay(TimeSpan.FromDays(1), context.RequestAborted); // Without a timer, the GC would close a full socket.
+            case "/bytes":
+                return SendBytesAsync(context.Response, int.Parse(context.Request.QueryString.Value![1..], CultureInfo.InvariantCulture));
+            case "/count":
+                return CountAsync(context);
+            case "/echo":
+                return new WebSocketMiddleware(EchoMessagesAsync, Options.Create(new WebSocketOptions()), NullLoggerFactory.Instance)
+                    .Invoke(context);
         }
 
         IHeaderDictionary answer = context.Response.Headers;

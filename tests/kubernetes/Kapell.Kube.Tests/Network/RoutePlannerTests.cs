@@ -136,6 +136,24 @@ public sealed class RoutePlannerTests
         Assert.Equal(state, StateOf(plan, "shop.test"));
     }
 
+    [Fact]
+    public void Changed_endpoints_reach_a_served_table_and_one_that_is_read_from_its_file()
+    {
+        static KubeObject Slice(string address) => YamlObject.Of(
+            $"{{metadata: {{name: web, namespace: a}}, ports: [{{port: 80}}], endpoints: [{{addresses: [{address}]}}]}}");
+        static string EndpointOf(RoutingPlan plan) => $"{Assert.Single(plan.Table.Find("shop.test", "/1")!.Endpoints)}";
+        RoutingPlan served = Plan(Site("a/shop", paths: 2), Object("Service", "a/web", OnePort));
+        byte[] table = served.Input.ToBytes();
+        EndpointChange first = new(new("a", "web"), [Slice("192.0.2.1")]), second = first with { Slices = [Slice("192.0.2.2")] };
+        served.Apply(EndpointChange.ReadAll(first.ToBytes()).Single());
+        Assert.Equal("192.0.2.1:80", EndpointOf(served));
+        Assert.False(served.Uses(first with { Service = new("a", "other") }));
+
+        RoutingPlan Restart(byte[] file) => new(RoutingInput.Read(file, null), new IngressCertificates(TimeProvider.System), 0);
+        byte[] saved = [.. table, .. first.ToBytes(), .. second.ToBytes()];
+        Assert.Equal(("192.0.2.2:80", "192.0.2.1:80"), (EndpointOf(Restart(saved)), EndpointOf(Restart(saved[..^1]))));
+    }
+
     private static RoutePlanner NewPlanner(long bytes) => new(bytes, new IngressCertificates(TimeProvider.System), TimeProvider.System);
 
     /// <summary>An Ingress for the host NAME.test and the Service web, with the paths /, /1, /2 and so on.</summary>
