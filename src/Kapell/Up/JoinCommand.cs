@@ -53,7 +53,7 @@ internal static class JoinCommand
         RefuseServerSettings(options);
         WorkerRole worker = new(options.Cluster, options.Request, options.Flags,
             cluster => new MachineNode(cluster, options.Runtime, options.Install, time, output), time, output);
-        return await UpCommand.RunAsync("join", new ClusterHost(worker), plan, layout, output);
+        return await UpCommand.RunAsync("join", new ClusterHost(worker), plan, layout, time, output);
     }
 
     /// <exception cref="UpException">The configuration file has a setting that would have no effect on a worker.</exception>

@@ -136,7 +136,7 @@ internal static class UpCommand
         {
             SimulatedMachine machine = new(cluster, time);
             ClusterHost host = new(machine.Options, machine, time, output) { Extensions = extensions };
-            return await RunAsync("up", host, plan, layout, output);
+            return await RunAsync("up", host, plan, layout, time, output);
         }
 
         if (named is not null && plan.Node == NodeKind.Host)
@@ -150,7 +150,7 @@ internal static class UpCommand
         extensions.AddRange(start is null ? [registry] : [registry, start]);
         cluster = start?.Options ?? cluster;
         MachineNode node = new(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true };
-        return await RunAsync("up", new ClusterHost(cluster, node, time, output) { Extensions = extensions }, plan, layout, output);
+        return await RunAsync("up", new ClusterHost(cluster, node, time, output) { Extensions = extensions }, plan, layout, time, output);
     }
 
     /// <summary>Chooses <see cref="ClusterOptions.ShareKubeconfig"/>. Only a start with <c>--name</c> switches kubectl's context.</summary>
@@ -192,12 +192,14 @@ internal static class UpCommand
     }
 
     /// <summary>Runs a machine until a signal stops it, or an upgrade replaces this process.</summary>
-    public static async Task<int> RunAsync(string command, ClusterHost host, StartPlan plan, ClusterLayout layout, TextWriter output)
+    public static async Task<int> RunAsync(string command, ClusterHost host, StartPlan plan, ClusterLayout layout, TimeProvider time,
+        TextWriter output)
     {
         ServiceManager manager = ServiceManager.Take();
         host.CheckSettings = () => ConfigCommand.FaultOfNextStartAsync(layout, TimeProvider.System);
         await using (host)
         {
+            using ServiceWatchdog? watchdog = ServiceWatchdog.Arm(manager, time, output);
             await Foreground.RunAsync(async stopping =>
             {
                 // A server that waits for its peers must not hold up the machine's boot.

@@ -25,7 +25,10 @@ public sealed class ServiceManager
     /// <summary>Reports that the start is over.</summary>
     /// <param name="status">One line for <c>systemctl status</c>.</param>
     /// <returns>The error message if the socket takes no message; otherwise null.</returns>
-    public string? Ready(string status)
+    public string? Ready(string status) => Send($"READY=1\nSTATUS={status.ReplaceLineEndings(" ")}");
+
+    /// <returns>The error message if the socket takes no message; otherwise null.</returns>
+    internal string? Send(string message)
     {
         if (_socket.Length == 0)
         {
@@ -35,7 +38,7 @@ public sealed class ServiceManager
         try
         {
             using Socket socket = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
-            socket.SendTo(System.Text.Encoding.UTF8.GetBytes($"READY=1\nSTATUS={status.ReplaceLineEndings(" ")}"),
+            socket.SendTo(System.Text.Encoding.UTF8.GetBytes(message),
                 new UnixDomainSocketEndPoint(_socket[0] == '@' ? '\0' + _socket[1..] : _socket));
             return null;
         }
