@@ -29,6 +29,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     private readonly Dictionary<string, VolumeSection> _saved = [];
     private readonly HashSet<string> _unwanted = [];
     private LocalClaim[] _claims = [];
+    private LocalClaim[]? _bound; // listed at the first need
     private string? _server;
     private KubeClient? _client;
 
@@ -193,27 +194,18 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     /// <param name="mounted">The volumes that the kubelet names.</param>
     private async Task<LocalClaim[]> GroupOfAsync(LocalClaim claim, string[] mounted, NodeVolumes nodes, CancellationToken stopping)
     {
+        _bound ??= [.. (await ClaimGroup.ListAsync(_client!, stopping)).Keys];
         string space = ClaimGroup.KeyOf(claim.Name).Namespace;
         if (!_users.TryGetValue(space, out ClaimUsers? users))
         {
-            _users[space] = users = await ClaimUsers.ListAsync(_client!, space, _claims.Select(static c => c.Name), stopping);
+            _users[space] = users = await ClaimUsers.ListAsync(_client!, space, _bound.Select(static c => c.Name), stopping);
         }
 
-        LocalClaim[] near = Array.FindAll(_claims, other => other.Node == claim.Node);
-
-        // An ephemeral volume may be copied apart from its pod's claims. It ends with its pod, so they need not fit each other.
-        bool IsEphemeral(LocalClaim one) => ClaimGroup.Of(one, near, users).IsEphemeral;
-        bool IsSettled(LocalClaim other) => _saved.ContainsKey(other.Volume) && (IsEphemeral(other) || IsEphemeral(claim));
-        List<LocalClaim> group = [.. near.Where(other => mounted.Contains(other.Volume) && !IsSettled(other)).Prepend(claim).Distinct()];
-        foreach (LocalClaim other in ClaimGroup.Of(claim, near, users).Claims.Except(group).ToArray())
-        {
-            if (await nodes.FindCompanionsAsync(other, stopping) is { Content: not VolumeContent.Missing })
-            {
-                group.Add(other);
-            }
-        }
-
-        return [.. group];
+        async Task<string[]?> MountedWithAsync(LocalClaim other) =>
+            await nodes.FindCompanionsAsync(other, stopping) is { Content: not VolumeContent.Missing } found ? found.Companions : null;
+        LocalClaim[] Near(LocalClaim[] all) => Array.FindAll(all, other => other.Node == claim.Node);
+        CopyGroups groups = new(Near(_claims), Near(_bound), users, MountedWithAsync) { IsSaved = c => _saved.ContainsKey(c.Volume) };
+        return await groups.OfAsync(claim, mounted);
     }
 
     /// <returns>Null if the files that a group has now fit each other, and its copy has them all.</returns>
@@ -355,7 +347,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
     {
         LocalClaim? claim = Array.Find(_claims, claim => claim.Volume == volume && claim.Node == node); // A stale folder has none.
         (string lacks, string whyUnfrozen) = (tally.Shortfall.Summary ?? "", tally.WhyUnfrozen ?? "");
-        List<string> tags = claim is null ? [] : ["claim:" + claim.Name];
+        List<string> tags = claim is null ? [] : [(HasSuccessor(claim) ? "former-claim:" : "claim:") + claim.Name];
         if (lacks.Length > 0)
         {
             tags.Add(SnapshotTags.Incomplete);
@@ -374,6 +366,10 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags, sections is null ? null : Name);
         return new SnapshotLink(Repository.Folder, snapshot, tree, lacks, whyUnfrozen);
     }
+
+    /// <summary>True for a released volume whose claim's name is now that of another volume's claim.</summary>
+    private bool HasSuccessor(LocalClaim claim) =>
+        _bound is not null && Array.Exists(_bound, other => other.Name == claim.Name && other.Volume != claim.Volume);
 
     private void Report(string volume, bool isOwn, VolumeTally tally)
     {
