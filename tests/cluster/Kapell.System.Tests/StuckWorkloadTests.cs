@@ -21,6 +21,7 @@ public sealed class StuckWorkloadTests
         await PodsThatRunAndDoHarmAreNamedAsync(server);
         await ABrokenNftIsNamedAsync(server);
         await TheMachinesOwnDnsStopsNoStartAsync(server);
+        await NoBackupGoesBelowAnUnmountedDiskAsync(server);
         await DisksAreCheckedAsync(server);
     }
 
@@ -177,6 +178,20 @@ public sealed class StuckWorkloadTests
         await server.UntilRefusesAsync("pods get no DNS answers over TCP, because another program has", "kapell status");
         await server.RunAsync("kill $(cat /tmp/resolver) && kubectl delete pod asks --now");
         await server.UntilAsync("kapell status");
+    }
+
+    private static async Task NoBackupGoesBelowAnUnmountedDiskAsync(Shell server)
+    {
+        const string Mount = "mount --bind /run/lab/disk/usb /run/lab/disk/backup";
+        await server.RunAsync($"""
+            set -e
+            mkdir /run/lab/disk/usb /run/lab/disk/backup; {Mount}
+            {Restart} --backup-dir /run/lab/disk/backup
+            kapell backup save; umount --lazy /run/lab/disk/backup
+            """);
+        await server.RefusesAsync("the disk of --backup-dir, is not mounted", "kapell backup save");
+        await server.UntilRefusesAsync("the disk of --backup-dir, is not mounted", "kapell status");
+        await server.RunAsync($"test ! -e /run/lab/disk/backup/server && {Mount} && kapell backup save");
     }
 
     private static async Task DisksAreCheckedAsync(Shell server)

@@ -1,5 +1,7 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Machinery;
 using Kapell.Storage;
 
@@ -69,21 +71,47 @@ internal sealed record BackupSettings
         }
     }
 
-    /// <summary>Creates the folder of the backups, but not the one that the user has named.</summary>
+    /// <summary>Creates the folder of the backups, but not the one that the user has named. Notes on which disk that is.</summary>
     /// <exception cref="UpException">That one is missing.</exception>
     public static void EnsureFolder(ClusterLayout layout)
     {
         RefuseMissingFolder(layout);
         Directory.CreateDirectory(layout.Backups);
+        if (Platform.IsLinux && Of(layout).Folder is { Length: > 0 } folder)
+        {
+            string[] disk = [folder, MountTable.PointOf(folder)];
+            if (!disk.SequenceEqual(OptionalFile.ReadLines(DiskFileOf(layout))))
+            {
+                PrivateFile.WritePublic(DiskFileOf(layout), Encoding.UTF8.GetBytes(string.Join('\n', disk)));
+            }
+        }
     }
 
+    /// <exception cref="UpException">The folder that the user has named is missing, or is only the mount point of its disk.</exception>
     public static void RefuseMissingFolder(ClusterLayout layout)
     {
-        if (Of(layout).Folder is { Length: > 0 } folder && !Directory.Exists(DurableFile.ParentOf(folder)))
+        if (Of(layout).Folder is not { Length: > 0 } folder)
+        {
+            return;
+        }
+
+        // This access also makes an automounter mount the disk.
+        if (!Directory.Exists(DurableFile.ParentOf(folder)))
         {
             throw new UpException($"--backup-dir names {DurableFile.ParentOf(folder)}, which is missing", "mount its disk, or create it");
         }
+
+        string[] disk = [.. OptionalFile.ReadLines(DiskFileOf(layout))];
+        if (Platform.IsLinux && disk is [var noted, var point] && noted == folder && !MountTable.IsMountPoint(point)
+            && MountTable.RealPath(folder).StartsWith(point + "/", StringComparison.Ordinal))
+        {
+            throw new UpException($"no backup is saved, because {point}, the disk of --backup-dir, is not mounted",
+                $"mount it. To save backups below its mount point instead: rm {DiskFileOf(layout)}");
+        }
     }
+
+    /// <summary>Has two lines: the <see cref="Folder"/> of the last backup, and the mount point of its disk.</summary>
+    private static string DiskFileOf(ClusterLayout layout) => layout.ConfFile("backup-disk");
 
     private static string FileOf(ClusterLayout layout) => layout.ConfFile("backup-settings.json");
 }
