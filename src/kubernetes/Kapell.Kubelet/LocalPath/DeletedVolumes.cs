@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Machinery;
 using Kapell.Storage;
 
 namespace Kapell.Kubelet.LocalPath;
@@ -19,6 +20,12 @@ internal sealed record WantedDeletion(string Claim, bool IsExact)
     private const string Exact = ";exact";
 
     public static WantedDeletion Last { get; } = new("", IsExact: false);
+
+    /// <summary>Names the deletion of a volume's own claim. A cluster that is restored to before it has that same claim again.</summary>
+    /// <returns>Null unless the volume is bound.</returns>
+    public static WantedDeletion? Of(KubeObject volume) =>
+        volume.Status.Text("phase") == "Bound" && volume.Spec.Get("claimRef").Text("uid") is { Length: > 0 } claim
+            ? new(claim, IsExact: true) : null;
 
     /// <summary>Reads the value of <see cref="DeletedVolumes.Header"/>.</summary>
     public static WantedDeletion Parse(string? header) =>

@@ -69,6 +69,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         {
             NoticeReplacedFiles(key);
             await RetireOldCopyAsync(_volumes.Get(key), cancellation);
+            await UndeleteAsync(_volumes.Get(key), cancellation);
             await DeleteAsync(_volumes.Get(key), cancellation);
         }
         else if (_claims.Get(key) is { IsDeleting: false } claim)
@@ -204,6 +205,30 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         {
             OnKept?.Invoke();
         }
+    }
+
+    /// <summary>Gives a volume its folder back once the cluster is restored to before its deletion, even if no pod mounts it.</summary>
+    private async Task UndeleteAsync(KubeObject? volume, CancellationToken cancellation)
+    {
+        if (volume is null || FindOwnDeletion(volume) is null)
+        {
+            return;
+        }
+
+        // The cache may miss that the volume has just been released.
+        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is { } current
+            && FindOwnDeletion(current) is { } wanted && new DeletedVolumes(_folder).TryTakeBack(volume.Name, wanted))
+        {
+            _events.Normal(current, "FilesTakenBack", $"{_node} had kept the files of this volume since its deletion, and uses them again");
+        }
+    }
+
+    /// <returns>Null unless this node lacks the folder of a bound volume, and has kept it among the deleted ones.</returns>
+    private WantedDeletion? FindOwnDeletion(KubeObject volume)
+    {
+        bool isMissing = HasData(volume) && VolumeHold.Of(volume) is null && !Path.Exists(Path.Combine(_folder, volume.Name));
+        WantedDeletion? wanted = isMissing ? WantedDeletion.Of(volume) : null;
+        return wanted is not null && new DeletedVolumes(_folder).Find(volume.Name, wanted) is not null ? wanted : null;
     }
 
     private async Task DeleteAsync(KubeObject? volume, CancellationToken cancellation)

@@ -90,10 +90,9 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
         volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner
             ? $"{volume.Spec.Get("claimRef").Text("namespace")}/{volume.Spec.Get("claimRef").Text("name")}" : null;
 
-    /// <summary>A cluster that is restored to before a claim's deletion has that same claim again, and its folder is still kept.</summary>
+    /// <summary>After a restore of the cluster, a pod may come before the provisioner has taken the folder back.</summary>
     private bool TryUndelete(KubeObject volume) => LocalPathName.FolderOf(volume, options.LocalPathDir) is not null
-        && volume.Status.Text("phase") == "Bound" && volume.Spec.Get("claimRef").Text("uid") is { Length: > 0 } claim
-        && new DeletedVolumes(options.LocalPathDir).TryTakeBack(volume.Name, new WantedDeletion(claim, IsExact: true));
+        && WantedDeletion.Of(volume) is { } wanted && new DeletedVolumes(options.LocalPathDir).TryTakeBack(volume.Name, wanted);
 
     private async Task MountAsync(KubeObject volume, string device, string folder, bool isReadOnly, CancellationToken cancellation)
     {

@@ -106,6 +106,42 @@ public sealed class StorageTests
     }
 
     [Theory]
+    [InlineData("00000000-0000-0000-0000-000000000001", "n1", true)]
+    [InlineData("00000000-0000-0000-0000-000000000002", "n1", false)]
+    [InlineData("00000000-0000-0000-0000-000000000001", "n2", false)]
+    public void A_volume_that_a_restore_has_brought_back_gets_its_folder_without_a_pod(string claim, string node, bool getsIt)
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-volumes-");
+        try
+        {
+            string own = folder.CreateSubdirectory("pvc-a").FullName;
+            File.WriteAllText(Path.Combine(own, "invoices"), "all");
+            new DeletedVolumes(folder.FullName).TryKeep("pvc-a", "00000000-0000-0000-0000-000000000001", DateTimeOffset.MaxValue);
+            using FakeCluster cluster = new(c => new Folders(c, folder));
+
+            cluster.Create($$"""
+                apiVersion: v1
+                kind: PersistentVolume
+                metadata: {name: pvc-a, annotations: {pv.kubernetes.io/provisioned-by: {{LocalPathProvisioner.Provisioner}} } }
+                spec:
+                  capacity: {storage: 1Gi}
+                  accessModes: [ReadWriteOnce]
+                  local: {path: {{own}} }
+                  claimRef: {namespace: default, name: archive, uid: '{{claim}}'}
+                  nodeAffinity: {{VolumeHold.Affinity(node, hold: null).ToJsonString()}}
+                """);
+            cluster.SetStatus("persistentvolumes/pvc-a", "{phase: Bound}");
+            cluster.Settle();
+
+            Assert.Equal(getsIt, File.Exists(Path.Combine(own, "invoices")));
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
+
+    [Theory]
     [Troubles]
     public void Migrations(Trouble trouble) => Story.Tell(trouble, "storageversionmigrations secrets", [StorageMigrationController.Create],
         static story => story.Then("secrets are to be written again", static c =>
