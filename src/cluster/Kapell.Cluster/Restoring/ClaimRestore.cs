@@ -71,6 +71,13 @@ internal sealed class ClaimRestore(
             ["namespace"] = backup.Namespace.Name,
             ["name"] = claim["metadata"].Text("name"),
         };
+        KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping);
+        if (saved is not null && OtherClaimOf(saved, reference) is { } owner)
+        {
+            // A claim that was copied from another one names the same volume, and never binds.
+            throw new UpException($"it never had its volume {key.Name}, which belongs to the claim {owner}", "create this claim by hand");
+        }
+
         if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping) is { } retained)
         {
             await ReserveAsync(retained, reference, stopping);
@@ -78,7 +85,7 @@ internal sealed class ClaimRestore(
             return refilled ?? $"with its volume {key.Name}, which still exists";
         }
 
-        if (await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved)
+        if (saved is null)
         {
             return MakeEmpty(claim, key.Name);
         }
@@ -318,17 +325,23 @@ internal sealed class ClaimRestore(
     private static bool IsDeletedWithClaim(KubeObject volume) => volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
         && volume.Annotations.ContainsKey(VolumeAnnotations.ProvisionedBy);
 
-    private async Task ReserveAsync(KubeObject volume, JsonObject reference, CancellationToken stopping)
+    /// <returns>Null if the volume is free, or is for the claim of the reference.</returns>
+    private static ObjectKey? OtherClaimOf(KubeObject volume, JsonObject reference)
     {
         JsonElement holder = volume.Spec.Get("claimRef");
         ObjectKey held = new(holder.Text("namespace"), holder.Text("name"));
-        if (held.Name.Length > 0 && held != new ObjectKey(reference.Text("namespace"), reference.Text("name")))
+        return held.Name.Length > 0 && held != new ObjectKey(reference.Text("namespace"), reference.Text("name")) ? held : null;
+    }
+
+    private async Task ReserveAsync(KubeObject volume, JsonObject reference, CancellationToken stopping)
+    {
+        if (OtherClaimOf(volume, reference) is { } held)
         {
             throw new UpException($"its volume {volume.Name} now belongs to the claim {held}", "create this claim by hand");
         }
 
         // The provisioner may be halfway through deleting the files.
-        if (volume.IsDeleting || (holder.Text("uid").Length > 0 && IsDeletedWithClaim(volume)))
+        if (volume.IsDeleting || (volume.Spec.Get("claimRef").Text("uid").Length > 0 && IsDeletedWithClaim(volume)))
         {
             throw new UpException($"its volume {volume.Name} is being deleted",
                 $"wait until it is gone, or set its reclaim policy to Retain; if its node is lost: kubectl delete pv {volume.Name}");

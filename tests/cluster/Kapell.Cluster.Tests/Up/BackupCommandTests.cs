@@ -169,6 +169,22 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_copy_of_a_claim_does_not_get_the_volume_of_its_original()
+    {
+        await ClaimAsync("db", "Retain", "a row");
+        await CreateAsync(Resources.PersistentVolumeClaims, "PersistentVolumeClaim", "clone",
+            """ "spec":{"volumeName":"pvc-db","accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"} } } """);
+        await RunAsync(0, "backup", "save");
+        await DeleteShopAsync();
+        await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
+        await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
+
+        Assert.Contains("belongs to the claim shop/db", await RunAsync(1, "restore", Backup, "--only", "shop"), StringComparison.Ordinal);
+
+        await UntilAsync(Resources.PersistentVolumeClaims, "db", static o => o?.Status.Text("phase") == "Bound");
+    }
+
+    [Fact]
     public async Task A_StatefulSet_gets_no_empty_claim_in_place_of_one_that_was_being_deleted()
     {
         await ClaimAsync("data-db-0", "Delete", "a row");
