@@ -53,7 +53,7 @@ internal static class BackupSource
     /// <summary>Chooses with the first phrase that has a backup for the moment, which may be from before a key rotation.</summary>
     public static (string File, string Phrase) Choose(string source, string[] phrases, DateTimeOffset? at, Action<string>? acceptDamage)
     {
-        bool Opens(string file, string phrase) => File.Exists(file) && SealedFile.Opens(SealedFile.HeadOf(file), phrase);
+        bool Opens(string file, string phrase) => File.Exists(file) && SealedFile.Opens(BackupContents.HeadOf(file), phrase);
         bool Serves(string phrase) => !Directory.Exists(source) ? Opens(source, phrase)
             : ClusterBackup.List(source).Any(file => !(ClusterBackup.TimeOf(file.Name) > at) && Opens(file.FullName, phrase));
         string chosen = phrases.Length == 1 ? phrases[0] : phrases.FirstOrDefault(Serves, phrases[0]);

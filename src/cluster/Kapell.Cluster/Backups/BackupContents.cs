@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -25,6 +26,19 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
     public static List<BackupContents> Of(IEnumerable<FileInfo> files, IReadOnlyList<string> phrases, TimeProvider time) =>
         [.. files.Select(file => TryRead(file.FullName, phrases, time)).OfType<BackupContents>()
             .OrderByDescending(static backup => backup.Time)];
+
+    /// <summary>As <see cref="SealedFile.HeadOf"/>, but empty if the disk cannot read the head. No phrase opens that.</summary>
+    public static byte[] HeadOf(string file)
+    {
+        try
+        {
+            return SealedFile.HeadOf(file);
+        }
+        catch (Exception e) when (Repository.IsDamage(e))
+        {
+            return [];
+        }
+    }
 
     /// <summary>True if the volume was saved, be it empty or in part.</summary>
     public bool Covers(string volume) => Volumes.GetValueOrDefault(volume) is { HasFiles: true } or { Offset: > 0 };
@@ -55,7 +69,7 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
                 Store = facts.Store,
             };
         }
-        catch (Exception e) when (e is InvalidDataException or EndOfStreamException or FileNotFoundException)
+        catch (Exception e) when (e is FileNotFoundException || Repository.IsDamage(e))
         {
             return null;
         }

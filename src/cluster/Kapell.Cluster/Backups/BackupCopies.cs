@@ -163,9 +163,10 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         bool hasNew = false;
         foreach (FileInfo backup in backups)
         {
+            // A file whose head is damaged here must not replace its intact copy.
+            byte[] head = BackupContents.HeadOf(backup.FullName);
             bool isThere = there.TryGetValue(backup.Name, out long bytes) && bytes == backup.Length
-                && SealedFile.IdOf(await HeadAsync(backup.Name, SealedFile.HeaderBytes))
-                    == SealedFile.IdOf(SealedFile.HeadOf(backup.FullName));
+                && (SealedFile.IdOf(await HeadAsync(backup.Name, SealedFile.HeaderBytes)) == SealedFile.IdOf(head) || !expiry.IsOurs(head));
             if (!isThere)
             {
                 if (bytes > 0 && !expiry.IsOurs(await HeadAsync(backup.Name, SealedFile.HeadBytes)))

@@ -21,7 +21,7 @@ internal sealed class BackupSweep(ClusterLayout layout, TimeProvider time)
     {
         string PathOf(string name) => Path.Combine(layout.Backups, name);
         string[] names = [.. ClusterBackup.List(layout.Backups).Select(static f => f.Name).Where(n => ClusterBackup.TimeOf(n) is not null)];
-        IReadOnlyList<string> expired = await _expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name))));
+        IReadOnlyList<string> expired = await _expiry.ExpiredAsync(names, name => Task.FromResult(BackupContents.HeadOf(PathOf(name))));
         LastCopies last = new(layout, time);
         last.Note(volumes, expired);
         HashSet<string> kept = [.. last.Find(), .. last.FindUnreadable()];
@@ -34,7 +34,7 @@ internal sealed class BackupSweep(ClusterLayout layout, TimeProvider time)
         List<FileInfo> own = [];
         foreach (FileInfo backup in names.Select(name => new FileInfo(PathOf(name))).Where(static file => file.Exists))
         {
-            byte[] head = SealedFile.HeadOf(backup.FullName);
+            byte[] head = BackupContents.HeadOf(backup.FullName);
             _expiry.Remember(head);
             own.AddRange(_expiry.IsOurs(head) ? [backup] : []);
         }

@@ -7,6 +7,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Kubelet.LocalPath;
@@ -126,7 +127,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             {
                 readable.Add(PointOf(backup.FullName, phrase));
             }
-            catch (InvalidDataException e)
+            catch (Exception e) when (Repository.IsDamage(e))
             {
                 // A copy from a bucket has its server's name before the time.
                 unreadable.Add((TimeOf(backup.Name.Split('-')[^1]), $"{backup.Name} cannot be read: {e.Message}"));
@@ -362,7 +363,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
             return (points, null);
         }
-        catch (InvalidDataException e)
+        catch (Exception e) when (Repository.IsDamage(e))
         {
             return (points, e.Message);
         }

@@ -68,6 +68,20 @@ public sealed class BackupCopiesTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_with_a_damaged_head_does_not_replace_its_copy()
+    {
+        FileInfo backup = Local();
+        await CopyAsync(backup);
+        byte[] intact = _bucket[Name(0)], damaged = [.. intact];
+        damaged[SealedFile.HeaderBytes - 1] ^= 1;
+        File.WriteAllBytes(backup.FullName, damaged);
+
+        await CopyAsync(backup);
+
+        Assert.Same(intact, _bucket[Name(0)]);
+    }
+
+    [Fact]
     public async Task The_copy_of_a_log_never_shrinks()
     {
         FileInfo backup = Local();

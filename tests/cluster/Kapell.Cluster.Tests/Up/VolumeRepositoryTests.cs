@@ -473,6 +473,24 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_bad_sector_in_an_old_backup_stops_neither_restores_nor_the_expiry()
+    {
+        const string Unreadable = "/sys/devices/software/power/autosuspend_delay_ms"; // has a length, and each read gives EIO
+        Assert.SkipUnless(File.Exists(Unreadable), "needs a kernel with power management");
+        await _server.StartAsync();
+        Write("photo", 1);
+        string old = await SaveAsync(), newest = await SaveAsync();
+        File.Delete(old);
+        File.CreateSymbolicLink(old, Unreadable);
+        string phrase = BackupPhrase.Ensure(Layout);
+
+        await new BackupSweep(Layout, _clock).RunAsync(["pvc-a"], None);
+
+        Assert.Equal(newest, Assert.Single(new VolumeCopies(Layout, _clock).Of("pvc-a")).Backup);
+        Assert.Equal((newest, phrase), BackupSource.Choose(Layout.Backups, [RecoveryPhrase.New(), phrase], Timeline.End, null));
+    }
+
+    [Fact]
     public async Task A_jump_of_the_clock_expires_no_copy_between_the_backups_that_stay()
     {
         await _server.StartAsync();
