@@ -5,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Memory;
 
@@ -269,7 +270,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         if (saved.LacksClaims)
         {
             string? former = VolumeRepository.List(layout).FirstOrDefault(found => found.Phrase != BackupPhrase.Ensure(layout)).Folder;
+            string kept = new DeletedVolumes(layout.Volumes).Folder;
             return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes"
+                + (Directory.Exists(kept) ? $". If room is short: {kept} has the files of deleted claims, which rm -r erases" : "")
                 + (former is null ? "" : $". If room is short: a new recovery phrase has begun the copies anew, beside those in {former}. "
                     + "Move that folder to another disk, or choose a larger one with --backup-dir"));
         }
