@@ -4,8 +4,8 @@ namespace Kapell.Kubelet.Volumes;
 /// <param name="lastRoom">The free bytes that no volume may take.</param>
 internal sealed class LastRoomWatch(long lastRoom)
 {
-    /// <summary>The time from a verdict to the end of a pod without a grace period.</summary>
-    private static readonly TimeSpan StopTakes = TimeSpan.FromSeconds(1);
+    /// <summary>From a verdict to the end of a pod: the 2 s that even a zero grace period leaves, and as much for a busy node.</summary>
+    private static readonly TimeSpan StopTakes = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
 
     /// <summary>The look from which growth counts. It is never older than the last quarter of the room.</summary>

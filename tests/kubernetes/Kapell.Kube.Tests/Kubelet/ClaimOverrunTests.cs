@@ -84,7 +84,29 @@ public sealed class ClaimOverrunTests : IDisposable
         }
 
         Assert.Equal(Enumerable.Range(0, stopped).Select(static n => $"runaway-{n}"), found);
-        Assert.True(stopped == 0 || available / MiB is > 96 and < 140, $"{available / MiB} MiB are left");
+        Assert.True(stopped == 0 || available / MiB is > 112 and < 160, $"{available / MiB} MiB are left");
+    }
+
+    [Theory]
+    [InlineData(10)]
+    [InlineData(40)]
+    [InlineData(100)]
+    public void A_pod_that_ignores_its_stop_signal_leaves_the_store_its_reserve(int mebibytesPerSecond)
+    {
+        // The kill comes after the shortest grace period, and a busy node's delay. Below 64 MiB the store refuses new objects.
+        const int StopSeconds = 3, LooksPerSecond = 4;
+        for (long start = 700 * MiB; start < 1000 * MiB; start += 7 * MiB)
+        {
+            LastRoomWatch watch = new(lastRoom: 128 * MiB);
+            (long written, TimeSpan now) = (0, TimeSpan.Zero);
+            while (written < start && watch.Find(new Dictionary<string, long> { ["rows"] = written }, start - written, now) is [])
+            {
+                written += mebibytesPerSecond * MiB / LooksPerSecond;
+                now += TimeSpan.FromSeconds(1) / LooksPerSecond;
+            }
+
+            Assert.InRange(((start - written) / MiB) - (StopSeconds * mebibytesPerSecond), 64, 300);
+        }
     }
 
     [Fact]
