@@ -65,6 +65,12 @@ public sealed class BusyVolumeTests
             kapell restore /tmp/whole.backup --copy --data-dir /tmp/copy >/dev/null && mv /tmp/copy/volumes /tmp/out && {Spread}
             """);
 
+        // The server stalls for longer than one call to its store may take, as on a busy machine.
+        await server.RunAsync("""
+            pid=$(cat /var/lib/kapell/kapell.pid); kill -STOP $pid; (sleep 4; kill -CONT $pid) &
+            kapell backup save /tmp/late.backup
+            """);
+
         // The next pause begins with setsid, which here also kills the kubelet that has called it.
         await node.RunAsync("""
             cp $(command -v setsid) /tmp/setsid

@@ -168,7 +168,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     {
         RefuseOtherFile(file);
         StoreMembers members = new(layout, etcdPort, time);
-        StoreProgress own = await StoreProgress.ReadAsync(members, time, stopping);
+        StoreProgress own = await StoreProgress.ReadPatientlyAsync(members, time, stopping);
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
         using IDisposable? loan = RoomLoan.Take(layout.Volumes);
         using FileDraft draft = new(file);

@@ -9,7 +9,7 @@ namespace Kapell.Cluster.Backups;
 /// <param name="ConfirmedAt">When the revision was the cluster's newest. Null: the server is cut off or lags, so it may be stale.</param>
 internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffset? ConfirmedAt)
 {
-    private const int CatchUpPolls = 30;
+    private const int CatchUpPolls = 30, TriesMax = 3;
     private static readonly TimeSpan CatchUpPoll = TimeSpan.FromMilliseconds(100);
 
     /// <summary>An older answer dates nothing: the process may have been frozen since the quorum gave it.</summary>
@@ -50,6 +50,28 @@ internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffs
         }
 
         return new StoreProgress(own.Revision, own.IsLearner, null);
+    }
+
+    /// <summary>Repeats <see cref="ReadAsync"/> until a quorum confirms it, because a busy machine may miss a call's deadline.</summary>
+    /// <exception cref="UpException">The store does not answer.</exception>
+    public static async Task<StoreProgress> ReadPatientlyAsync(StoreMembers members, TimeProvider time, CancellationToken stopping)
+    {
+        for (int tries = 1; tries < TriesMax; tries++)
+        {
+            try
+            {
+                if (await ReadAsync(members, time, stopping) is { ConfirmedAt: not null } progress)
+                {
+                    return progress;
+                }
+            }
+            catch (UpException)
+            {
+                // The last try reports a store that stays silent.
+            }
+        }
+
+        return await ReadAsync(members, time, stopping);
     }
 
     /// <summary>Asks a voter with one call instead of two. Null if no quorum confirms it.</summary>
