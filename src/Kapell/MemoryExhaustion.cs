@@ -15,7 +15,8 @@ internal static class MemoryExhaustion
         long limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
         Stream errors = Console.OpenStandardError();
         byte[] message = Encoding.UTF8.GetBytes($"kapell: out of memory: the heap has reached its limit of {limit >> 20} MiB\n"
-            + "  next: raise the memory limit, or lower --max-requests-inflight of the API server\n");
+            + "  next: raise the memory limit, which is --ingress-memory for a traffic process. "
+            + "Or lower --max-requests-inflight of the API server\n");
         AppDomain.CurrentDomain.FirstChanceException += (_, thrown) =>
         {
             // One oversized allocation throws the same exception on a heap with much room, and fails only its request.

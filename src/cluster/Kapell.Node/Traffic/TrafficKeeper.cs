@@ -7,6 +7,7 @@ using Kapell.Cluster.Upgrades;
 using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
+using Kapell.Transport.Traffic;
 
 namespace Kapell.Node.Traffic;
 
@@ -82,6 +83,6 @@ internal sealed class TrafficKeeper(ClusterLayout layout, string part, TimeProvi
         start.Environment["HOME"] = "/nonexistent";
         start.Environment["DOTNET_GCHeapHardLimit"] = $"{memoryBytes:x}";
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
-        start.Environment["DOTNET_SYSTEM_NET_HTTP_SOCKETSHTTPHANDLER_FLOWCONTROL_MAXSTREAMWINDOWSIZE"] = $"{128 << 10}"; // else 16 MiB each
+        start.Environment["DOTNET_SYSTEM_NET_HTTP_SOCKETSHTTPHANDLER_FLOWCONTROL_MAXSTREAMWINDOWSIZE"] = $"{Transfer.WindowBytes}";
     }
 }

@@ -14,6 +14,7 @@ namespace Kapell.Traffic.Ingress;
 /// Charges a connection's lease for what Kestrel keeps of its input: unfinished heads, the headers of earlier requests, which it reuses,
 /// and the streams of HTTP/2. Without room an idle connection is aborted, and a busy one is not read until there is some.
 /// </summary>
+/// <remarks>The budget may abort other connections under the lock of this meter. That is safe: an abort only queues work.</remarks>
 /// <param name="http2">Null for HTTP/1.</param>
 internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudget.Lease lease, Http2Usage? http2, TimeProvider time)
     : PipeReader, IDuplexPipe, IDisposable
@@ -24,7 +25,14 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     /// <summary>One frame of a body is part of the connection's own memory, so a handler that reads always gets more.</summary>
     private const int FrameBytes = 16 << 10;
 
+    /// <summary>The heads of a page's requests differ by less. Without room, such a difference goes uncharged.</summary>
+    private const int HeadSlackBytes = 2 << 10;
+
     private const int HeadBytesMax = IngressPort.HeaderBytesMax + IngressPort.LineBytesMax;
+
+    /// <summary>A response may wait for a WINDOW_UPDATE among the unread input, and so for ever. An abort ends such a deadlock.</summary>
+    private static readonly TimeSpan AnswerWaitMax = TimeSpan.FromSeconds(30);
+
     private readonly PipeReader _input = connection.Transport.Input;
     private readonly PipeWriter _output = connection.Transport.Output;
     private readonly Lock _gate = new(); // guards http2 and the next two lines
@@ -59,27 +67,44 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         return sizeof(char) * length;
     }
 
-    /// <summary>Keeps the connection from eviction until <see cref="EndRequest"/>.</summary>
-    public void BeginRequest(HttpRequest request)
+    /// <summary>Keeps the connection from eviction until <see cref="EndRequest"/>, which must follow in any case.</summary>
+    /// <returns>False if there is no room for the request's head. The caller must refuse it.</returns>
+    public bool TryBeginRequest(HttpRequest request)
     {
         lease.Enter();
         if (http2 is null)
         {
             _head = 0;
-            return;
+            return true;
         }
 
-        bool isLargest;
+        long bytes = HeadBytesOf(request), charged;
         lock (_gate)
         {
-            isLargest = http2.NoteHead(HeadBytesOf(request));
+            charged = http2.LargestHead;
+            http2.LargestHead = Math.Max(charged, bytes);
+            if (bytes <= charged || TryChargeHeads())
+            {
+                return true;
+            }
+
+            http2.LargestHead = charged;
         }
 
-        // HPACK has already expanded the heads, so waiting would not keep them out of memory.
-        if (isLargest && !TryCharge())
+        if (bytes <= charged + HeadSlackBytes)
         {
-            Refuse();
+            return true;
         }
+
+        // HPACK has already expanded the head, so waiting would not keep it out of memory. Kestrel keeps the path in any case.
+        lease.NoteRefusal();
+        request.Headers.Clear();
+        if (HeadBytesOf(request) > charged + HeadSlackBytes)
+        {
+            connection.Abort();
+        }
+
+        return false;
     }
 
     /// <summary>Charges the unread bodies of HTTP/2 to an admitted request's site, if that has room for those so far.</summary>
@@ -94,7 +119,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         lock (_gate)
         {
             TrafficBudget.Lease? other = ofRequest.Sibling();
-            if (_bodies is not null && other.TryBuffer(_buffered, Urgency.Established))
+            if (_bodies is not null && (_buffered == 0 || other.TryGrow(_buffered)))
             {
                 (_bodies, other) = (other, _bodies);
             }
@@ -110,7 +135,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
                 http2.NoteRead(stream, bytes);
             }
 
-            if (TryBufferBodies())
+            if (TryChargeBodies())
             {
                 _hasRoom?.TrySetResult();
             }
@@ -132,15 +157,15 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
         // Kestrel takes a read in several steps, and the handlers need all of it to go on.
-        if (_unconsumed == 0 && !TryBufferBodies())
+        if (_unconsumed == 0 && !TryChargeBodies())
         {
-            await BufferBodiesAsync();
+            await WaitForRoomAsync(TryChargeBodies);
         }
 
         ReadResult result = await _input.ReadAsync(cancellationToken);
-        if (Count(result.Buffer) && !TryCharge())
+        if (Count(result.Buffer) && !TryChargeHeads())
         {
-            await ChargeLaterAsync();
+            await WaitForRoomAsync(TryChargeHeads);
         }
 
         return result;
@@ -149,7 +174,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     public override bool TryRead(out ReadResult result)
     {
         bool hasRead = _input.TryRead(out result);
-        if (hasRead && Count(result.Buffer) && !TryCharge())
+        if (hasRead && Count(result.Buffer) && !TryChargeHeads())
         {
             Refuse();
         }
@@ -191,24 +216,20 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     }
 
     /// <summary>Keeps Kestrel from the connection's input until there is room, or no request is left that a refusal would cut.</summary>
-    private async Task ChargeLaterAsync()
+    private async Task WaitForRoomAsync(Func<bool> tryCharge)
     {
-        bool isCharged = false;
-        await TrafficBudget.WaitForRoomAsync(() => (isCharged = TryCharge()) || lease.IsIdle || IsClosed, time, CancellationToken.None);
-        if (!isCharged)
-        {
-            Refuse();
-        }
-    }
-
-    /// <summary>Keeps Kestrel from the connection's input until a handler has read, or others have freed buffers.</summary>
-    private async Task BufferBodiesAsync()
-    {
+        long began = time.GetTimestamp();
         while (true)
         {
             _hasRoom = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (TryBufferBodies() || IsClosed)
+            if (tryCharge() || IsClosed)
             {
+                return;
+            }
+
+            if (lease.IsIdle || (time.GetElapsedTime(began) > AnswerWaitMax && IsAnswering()))
+            {
+                Refuse();
                 return;
             }
 
@@ -216,30 +237,18 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         }
     }
 
+    private bool IsAnswering()
+    {
+        lock (_gate)
+        {
+            return http2?.IsAnswering == true;
+        }
+    }
+
     private void Refuse()
     {
         lease.NoteRefusal();
         connection.Abort();
-    }
-
-    private bool TryBufferBodies()
-    {
-        if (http2 is null)
-        {
-            return true;
-        }
-
-        lock (_gate)
-        {
-            long wanted = Math.Max(0, http2.UnreadBytes - FrameBytes);
-            if (wanted != _buffered && _bodies?.TryBuffer(wanted - _buffered, Urgency.Spare) != true)
-            {
-                return false;
-            }
-
-            _buffered = wanted;
-            return true;
-        }
     }
 
     private void Scan(ReadOnlySpan<byte> bytes, bool isReceived)
@@ -250,31 +259,42 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         }
     }
 
-    private bool TryCharge()
+    // The bodies are no optional buffers: downloads could take all of those, and then no control frame would be read.
+    private bool TryChargeBodies()
     {
-        long more;
+        if (http2 is null)
+        {
+            return true;
+        }
+
+        lock (_gate)
+        {
+            return _bodies is null || TryResize(_bodies, ref _buffered, Math.Max(0, http2.UnreadBytes - FrameBytes));
+        }
+    }
+
+    private bool TryChargeHeads()
+    {
         lock (_gate)
         {
             _longestHead = Math.Clamp(http2?.HadSplitHead == true ? HeadBytesMax : _head, _longestHead, HeadBytesMax);
-            more = (HeadFactor * _longestHead) + (http2?.Bytes ?? 0) - _charged;
-            if (more < 0)
-            {
-                lease.Shrink(-more);
-                _charged += more;
-            }
+            return TryResize(lease, ref _charged, (HeadFactor * _longestHead) + (http2?.MeasureStreams() ?? 0));
         }
+    }
 
-        // Growing may abort other connections, so it happens outside of the lock. The next call returns what two have charged at once.
-        if (more <= 0 || !lease.TryGrow(more))
+    private static bool TryResize(TrafficBudget.Lease payer, ref long charged, long wanted)
+    {
+        if (wanted > charged && !payer.TryGrow(wanted - charged))
         {
-            return more <= 0;
+            return false;
         }
 
-        lock (_gate)
+        if (wanted < charged)
         {
-            _charged += more;
+            payer.Shrink(charged - wanted);
         }
 
+        charged = wanted;
         return true;
     }
 

@@ -6,9 +6,10 @@ namespace Kapell.Traffic.Ingress;
 /// Estimates the memory of an HTTP/2 connection from its frames (RFC 9113). A stream outlives its handler while the client takes no
 /// response, so only the frames tell which are open. Not thread-safe.
 /// </summary>
-internal sealed class Http2Usage(TimeProvider time)
+/// <param name="windowBytes">The connection's flow-control window for the bodies of requests.</param>
+internal sealed class Http2Usage(int windowBytes, TimeProvider time)
 {
-    private const int StreamBytes = 6 << 10, StreamsMax = 100, WindowBytes = 1 << 20; // the last two are Kestrel's defaults
+    private const int StreamBytes = 6 << 10, StreamsMax = 100; // the latter is Kestrel's default
     private const int PrefaceBytes = 24, HeaderBytes = 9;
     private const byte Data = 0, Headers = 1, Reset = 3, EndStream = 1, EndHeaders = 4;
 
@@ -16,25 +17,28 @@ internal sealed class Http2Usage(TimeProvider time)
     private static readonly TimeSpan PooledFor = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<int, long> _open = []; // each with the bytes of its request's body that are unread
+    private readonly HashSet<int> _answering = [];
     private readonly Direction _received = new() { Skip = PrefaceBytes }, _sent = new();
-    private long _data, _largestHead, _peakAt;
+    private long _data, _peakAt;
     private int _lastStream, _peak;
 
     /// <summary>True once a head has had several frames. HPACK expands a few bytes of an unfinished one into the largest.</summary>
     public bool HadSplitHead { get; private set; }
 
-    /// <summary>The memory of the streams and their heads.</summary>
-    public long Bytes => Math.Min(_peak, StreamsMax) * (StreamBytes + _largestHead);
+    /// <summary>The memory of the largest head, which each stream may hold.</summary>
+    public long LargestHead { get; set; }
 
     /// <summary>The bytes of the requests' bodies that have arrived, and wait for their handlers.</summary>
-    public long UnreadBytes => Math.Min(_data, WindowBytes);
+    public long UnreadBytes => Math.Min(_data, windowBytes);
 
-    /// <returns>True if the head is the largest so far.</returns>
-    public bool NoteHead(long bytes)
+    /// <summary>True while a response has begun, and may need the client's WINDOW_UPDATE to go on.</summary>
+    public bool IsAnswering => _answering.Count > 0;
+
+    /// <summary>Returns the memory of the streams and their heads, which falls also without a frame.</summary>
+    public long MeasureStreams()
     {
-        bool isLargest = bytes > _largestHead;
-        _largestHead = Math.Max(_largestHead, bytes);
-        return isLargest;
+        UpdatePeak();
+        return Math.Min(_peak, StreamsMax) * (StreamBytes + LargestHead);
     }
 
     public void NoteRead(int stream, int bytes)
@@ -75,6 +79,11 @@ internal sealed class Http2Usage(TimeProvider time)
         if (type == Reset || (!isReceived && type is Data or Headers && (flags & EndStream) != 0))
         {
             _data -= _open.Remove(stream, out long data) ? data : 0;
+            _answering.Remove(stream);
+        }
+        else if (!isReceived && type == Headers && _open.ContainsKey(stream))
+        {
+            _answering.Add(stream);
         }
         else if (isReceived && type == Headers && stream > _lastStream)
         {
@@ -86,12 +95,16 @@ internal sealed class Http2Usage(TimeProvider time)
             _data += length;
         }
 
+        UpdatePeak();
+        return length;
+    }
+
+    private void UpdatePeak()
+    {
         if (_open.Count >= _peak || time.GetElapsedTime(_peakAt) > PooledFor)
         {
             (_peak, _peakAt) = (_open.Count, time.GetTimestamp());
         }
-
-        return length;
     }
 
     private sealed class Direction

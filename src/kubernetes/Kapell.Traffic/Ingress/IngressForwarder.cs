@@ -24,6 +24,7 @@ internal sealed class IngressForwarder : IDisposable
 
     private const string UpgradeInsecure = "Upgrade-Insecure-Requests";
     private static readonly TimeSpan RequestIdleTimeout = TimeSpan.FromMinutes(5), StreamIdleTimeout = TimeSpan.FromDays(1);
+    private static readonly TimeSpan RoomWaitMax = TimeSpan.FromSeconds(10);
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
     private static readonly Answer Ambiguous =
         new(StatusCodes.Status400BadRequest, "this path has a #, a blank, or a .. that cannot be passed on");
@@ -131,14 +132,15 @@ internal sealed class IngressForwarder : IDisposable
 
     private async Task ServeAsync(HttpContext context, IngressBackend backend, SentTarget sent, SentTarget target, ProxyHops hops)
     {
-        RequestShape shape = RequestShape.Of(context);
+        RequestShape shape = RequestShape.Of(context, backend);
         long bytes = RequestBytes + shape.ReservedBytes + ConnectionMeter.HeadBytesOf(context.Request)
             + (4 * (target.Path.Length + target.Query.Length));
         IPAddress? client = context.Connection.RemoteIpAddress;
         RequestTurns? turns = context.Features.Get<ConnectionMeter>()?.Turns;
         TrafficBudget.Lease? early = turns is null ? null : Budget.TryBegin(client, backend.Tenant, backend.Site, bytes, Urgency.Early);
         using IDisposable? turn = turns is null || early is not null ? null : await turns.TakeAsync(context.RequestAborted);
-        using TrafficBudget.Lease? lease = early ?? Budget.TryBegin(client, backend.Tenant, backend.Site, bytes);
+        using TrafficBudget.Lease? lease = turn is null ? early ?? Budget.TryBegin(client, backend.Tenant, backend.Site, bytes)
+            : await WaitForRoomAsync(context, backend, bytes);
         if (lease is null)
         {
             await RefuseAsync(context, "your address or this site has too many requests in progress");
@@ -166,8 +168,8 @@ internal sealed class IngressForwarder : IDisposable
         }
         else
         {
-            MeteredBodies bodies = new(context, shape, lease, _time);
-            Transformer transformer = new(visit?.Target ?? target, backend, visit, hops, lease, bodies);
+            MeteredBodies bodies = new(context, shape, lease);
+            Transformer transformer = new(visit?.Target ?? target, backend, visit, hops, lease, bodies) { Failing = _failing };
             await (backend.Mirrors.Count == 0 || shape.IsUpgrade ? ForwardAsync(context, backend, transformer)
                 : MirrorAsync(context, backend, lease, transformer));
         }
@@ -177,6 +179,11 @@ internal sealed class IngressForwarder : IDisposable
             await context.Response.CompleteAsync(); // The steps' response headers need the lease.
         }
     }
+
+    /// <summary>A refusal would pass the turn on, and so refuse all waiting requests of an HTTP/2 connection in a moment.</summary>
+    private Task<TrafficBudget.Lease?> WaitForRoomAsync(HttpContext context, IngressBackend backend, long bytes) => Budget.WaitForRoomAsync(
+        () => Budget.TryBegin(context.Connection.RemoteIpAddress, backend.Tenant, backend.Site, bytes, Urgency.New),
+        RoomWaitMax, _time, context.RequestAborted);
 
     private Task MirrorAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, Transformer transformer) =>
         _mirror.AroundAsync(context, backend, lease, transformer, () => ForwardAsync(context, backend, transformer));
@@ -287,7 +294,7 @@ internal sealed class IngressForwarder : IDisposable
             return;
         }
 
-        (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, transformer.Bodies.IsUpgrade);
+        (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, transformer.Bodies.Shape.IsUpgrade);
 
         // YARP ends a request also when its client goes away.
         using CancellationTokenSource? late = backend.Rule?.Timeout is { } timeout && !isUpgrade ? new(timeout, _time) : null;
@@ -309,16 +316,18 @@ internal sealed class IngressForwarder : IDisposable
 
         for (int tries = Math.Min(TriesMax, endpoints.Count); tries > 0; tries--, index++)
         {
-            index = _failing.NextUsable(backend.Tenant, endpoints, index);
-            EndPoint endpoint = endpoints[index];
+            // A session's pod may be back, and no other pod has its state.
+            index = index == stuck && transformer.Endpoint is null ? stuck : _failing.NextUsable(backend.Tenant, endpoints, index);
+            EndPoint endpoint = transformer.Endpoint = endpoints[index];
             transformer.Cookie = index != stuck ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
             HttpMessageInvoker client = transformer.Bodies.MeterRequest(_clients.For(backend, endpoint));
             ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), client, config, transformer,
                 late?.Token ?? CancellationToken.None);
-            if (error == ForwarderError.None || context.Response.HasStarted)
+
+            // A pod may answer, and then refuse the rest of an upload.
+            if (error == ForwarderError.None || context.Response.HasStarted || context.Response.StatusCode == transformer.AnsweredCode)
             {
-                _failing.NoteAnswer(backend.Tenant, endpoint);
                 return;
             }
 
@@ -358,6 +367,14 @@ internal sealed class IngressForwarder : IDisposable
 
         public MeteredBodies Bodies => bodies;
 
+        public required FailingEndpoints Failing { get; init; }
+
+        /// <summary>The endpoint of this try.</summary>
+        public EndPoint? Endpoint { get; set; }
+
+        /// <summary>The status with which that endpoint has answered; null until then.</summary>
+        public int? AnsweredCode { get; private set; }
+
         /// <summary>The sticky cookie for the endpoint of this try.</summary>
         public string? Cookie { get; set; }
 
@@ -395,6 +412,12 @@ internal sealed class IngressForwarder : IDisposable
         public override async ValueTask<bool> TransformResponseAsync(HttpContext context, HttpResponseMessage? response,
             CancellationToken cancellation)
         {
+            if (response is not null)
+            {
+                AnsweredCode = (int)response.StatusCode;
+                Failing.NoteAnswer(backend.Tenant, Endpoint!); // now, because a WebSocket may last for days
+            }
+
             if (response is not null && HasTooManyHeaders(response))
             {
                 context.Response.StatusCode = StatusCodes.Status502BadGateway;

@@ -13,6 +13,7 @@ using Kapell.Transport.Polling;
 using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -65,6 +66,9 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     public bool IsTls => certificates is not null;
 
     public bool IsOpen => _open is not null;
+
+    /// <summary>The bytes that an HTTP/2 client may upload ahead of the backends. The largest value is Kestrel's default.</summary>
+    private int WindowBytes => (int)Math.Clamp(Budget.BytesMax / 512, 256 << 10, 1 << 20);
 
     /// <summary>The port's number, which the system chooses if the address has none.</summary>
     public int Number => _open is null ? address.Port : new Uri(_open.Urls.First()).Port;
@@ -130,6 +134,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             k.Limits.MinRequestBodyDataRate = k.Limits.MinResponseDataRate = null;
             k.Limits.MaxRequestLineSize = k.Limits.Http2.MaxRequestHeaderFieldSize = LineBytesMax;
             (k.Limits.MaxRequestHeadersTotalSize, k.Limits.MaxRequestHeaderCount) = (HeaderBytesMax, HeadersMax);
+            (k.Limits.Http2.InitialConnectionWindowSize, k.Limits.Http2.InitialStreamWindowSize) = (WindowBytes, WindowBytes / 4 * 3);
             k.Listen(address, l =>
             {
                 l.Protocols = HttpProtocols.Http1AndHttp2;
@@ -160,9 +165,14 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         }
 
         ConnectionMeter meter = context.Features.GetRequiredFeature<ConnectionMeter>();
-        meter.BeginRequest(context.Request);
         try
         {
+            if (!meter.TryBeginRequest(context.Request))
+            {
+                (context.Response.StatusCode, context.Response.Headers.RetryAfter) = (StatusCodes.Status503ServiceUnavailable, "1");
+                return;
+            }
+
             await handle(context);
         }
         finally
@@ -188,7 +198,9 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         IPEndPoint? remote = connection.RemoteEndPoint as IPEndPoint;
         IPAddress? client =
             remote is not null && Proxies.Contains(remote.Address) ? new IPAddress((long)remote.Port << 16) : remote?.Address;
-        using TrafficBudget.Lease? lease = Budget.TryConnect(client, ConnectionBytes + (IsTls ? TlsBytes : 0), connection.Abort);
+        Action evict = Platform.IsLinux && connection is PolledConnection polled ? polled.Close : connection.Abort;
+        using TrafficBudget.Lease? lease = Budget.TryConnect(client, ConnectionBytes + (IsTls ? TlsBytes : 0), evict,
+            connection.Features.Get<IConnectionSocketFeature>()?.Socket);
         if (lease is null)
         {
             connection.Abort();
@@ -224,7 +236,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return;
         }
 
-        using ConnectionMeter meter = new(connection, lease, isHttp2 ? new Http2Usage(time) : null, time);
+        using ConnectionMeter meter = new(connection, lease, isHttp2 ? new Http2Usage(WindowBytes, time) : null, time);
         connection.Transport = meter;
         connection.Features.Set(meter);
         await next(connection);

@@ -10,12 +10,11 @@ internal sealed class MeteredBodies
 {
     private readonly HttpContext _context;
     private readonly TrafficBudget.Lease _lease;
-    private readonly TimeProvider _time;
 
     /// <param name="lease">Includes the <see cref="RequestShape.ReservedBytes"/>.</param>
-    public MeteredBodies(HttpContext context, RequestShape shape, TrafficBudget.Lease lease, TimeProvider time)
+    public MeteredBodies(HttpContext context, RequestShape shape, TrafficBudget.Lease lease)
     {
-        (_context, IsUpgrade, _lease, _time) = (context, shape.IsUpgrade, lease, time);
+        (_context, Shape, _lease) = (context, shape, lease);
         if (shape.HasBody)
         {
             Upload = NewUpload(isReserved: true);
@@ -26,20 +25,20 @@ internal sealed class MeteredBodies
     /// <summary>Null for a request without a body.</summary>
     public Transfer? Upload { get; }
 
-    public bool IsUpgrade { get; }
+    public RequestShape Shape { get; }
 
     public HttpMessageInvoker MeterRequest(HttpMessageInvoker client) =>
         Upload is null ? client : new HttpMessageInvoker(new UploadHandler(client, Upload));
 
     public void MeterResponse(HttpResponseMessage response)
     {
-        if (_context.Response.ContentLength <= Transfer.SmallPiece && !IsUpgrade)
+        if (_context.Response.ContentLength <= Transfer.SmallPiece && !Shape.IsUpgrade)
         {
             return; // Kestrel takes such a body without waiting.
         }
 
-        Transfer download = new(_lease, isReserved: !IsUpgrade, _time);
-        Transfer? upload = IsUpgrade ? NewUpload(isReserved: false) : null;
+        Transfer download = new(_lease, isReserved: !Shape.IsUpgrade) { BorrowsWindow = Shape.IsGrpc };
+        Transfer? upload = Shape.IsUpgrade ? NewUpload(isReserved: false) : null;
         response.Content = new MeteredContent(response.Content, download, upload);
         IFeatureCollection features = _context.Features;
         features.Set<IHttpResponseBodyFeature>(new ResponseBody(features.GetRequiredFeature<IHttpResponseBodyFeature>(), download));
@@ -54,7 +53,7 @@ internal sealed class MeteredBodies
     }
 
     private Transfer NewUpload(bool isReserved) =>
-        new(_lease, isReserved, _time) { Consumed = _context.Features.Get<ConnectionMeter>()?.BeginBody(_context, _lease) };
+        new(_lease, isReserved) { Consumed = _context.Features.Get<ConnectionMeter>()?.BeginBody(_context, _lease) };
 
     /// <summary>Replaces the request's content, which YARP allows no transformer to do.</summary>
     private sealed class UploadHandler(HttpMessageInvoker client, Transfer upload) : HttpMessageHandler

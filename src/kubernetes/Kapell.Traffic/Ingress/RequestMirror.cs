@@ -21,7 +21,7 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
     public async Task AroundAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, HttpTransformer transformer,
         Func<Task> forward)
     {
-        bool hasBody = RequestShape.Of(context).HasBody;
+        bool hasBody = RequestShape.Of(context, backend).HasBody;
         await using Recording body = new(context.Request.Body, lease);
         context.Request.Body = body;
         await forward();

@@ -55,6 +55,18 @@ internal sealed class PolledConnection : ConnectionContext, IDuplexPipe, IConnec
         }
     }
 
+    /// <summary>Ends the connection at once. A reset discards what the peer has not read, so only a cut response gets one.</summary>
+    public void Close()
+    {
+        if (_output.HasUnsentBytes)
+        {
+            _stream.Reset();
+            return;
+        }
+
+        _stream.Dispose();
+    }
+
     public override async ValueTask DisposeAsync()
     {
         await _output.SendAllAsync().WaitAsync(LastBytesTimeout, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

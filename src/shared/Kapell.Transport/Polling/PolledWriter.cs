@@ -23,6 +23,9 @@ internal sealed class PolledWriter(PolledStream stream) : PipeWriter
     /// <summary>A flush waits while the buffers that the kernel has not taken are larger than this.</summary>
     public int UnsentBytesMax { get; set; } = 64 << 10;
 
+    /// <summary>True while flushed bytes wait for the kernel. Any thread may ask.</summary>
+    public bool HasUnsentBytes => Volatile.Read(ref _unsent) > 0;
+
     public override bool CanGetUnflushedBytes => true;
 
     public override long UnflushedBytes => _written;

@@ -9,7 +9,7 @@ internal static class MeteredRelay
     public static Task<bool> RunAsync(RelayEnd front, RelayEnd back, TrafficBudget.Lease lease, TimeSpan halfClosedMax, TimeProvider time,
         CancellationToken cancellation)
     {
-        Transfer up = new(lease, isReserved: false, time), down = new(lease, isReserved: false, time);
+        Transfer up = new(lease, isReserved: false), down = new(lease, isReserved: false);
         return ByteRelay.RunAsync(Metered(front, up, down), Metered(back, down, up), halfClosedMax, time, cancellation);
     }
 

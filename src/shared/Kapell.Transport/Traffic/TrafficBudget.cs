@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Net;
+using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Kapell.Base;
 
@@ -18,6 +19,9 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 {
     /// <summary>The multiples of the free bytes. Each exceeds the one within it by more than <see cref="Urgency.Established"/>.</summary>
     private const double OfClientAtSite = 1, OfSite = 2, OfTenant = 4, OfClient = 3, OfIdle = 3;
+
+    /// <summary>An eviction looks at so many of the oldest idle connections for one that has delivered its last answer.</summary>
+    private const int VictimsMax = 64;
 
     /// <summary>The longest time between two tries of a charge that waits.</summary>
     public static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(250);
@@ -52,15 +56,6 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
         return new TrafficBudget(bytesMax, isLimited ? files / 2 : long.MaxValue);
     }
 
-    /// <summary>Tries a charge again and again, with growing pauses, until it succeeds.</summary>
-    public static async Task WaitForRoomAsync(Func<bool> tryCharge, TimeProvider time, CancellationToken cancellation)
-    {
-        for (TimeSpan pause = FirstPause; !tryCharge(); pause = pause < PauseMax / 2 ? 2 * pause : PauseMax)
-        {
-            await Task.Delay(pause, time, cancellation);
-        }
-    }
-
     /// <summary>Identifies a client: by its IPv4 address, or by its IPv6 network of 64 bits, in which it can choose any address.</summary>
     public static ulong ClientOf(IPAddress? address)
     {
@@ -76,25 +71,63 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 
     /// <summary>Admits a connection, which is idle until <see cref="Lease.Enter"/>. Returns null if there is no room.</summary>
     /// <param name="evict">Closes the connection. It is called while the connection is idle, to make room for a newer one.</param>
-    public Lease? TryConnect(IPAddress? address, long bytes, Action evict)
+    /// <param name="socket">Lets an eviction spare the connection while the kernel still sends its last answer.</param>
+    public Lease? TryConnect(IPAddress? address, long bytes, Action evict, Socket? socket = null)
     {
         ulong client = ClientOf(address);
-        return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, "")], bytes, Urgency.New, evict);
+        return Counted(TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, "")], bytes, Urgency.New, evict, socket));
     }
 
     /// <summary>Admits a request or a relay. Returns null if there is no room.</summary>
     /// <param name="site">Unique among the sites of all tenants, and not empty.</param>
-    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes, double urgency = Urgency.New)
+    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes) =>
+        Counted(TryBegin(address, tenant, site, bytes, Urgency.New));
+
+    /// <summary>Admits a request for which a failure is not yet a refusal.</summary>
+    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes, double urgency)
     {
         ulong client = ClientOf(address);
         return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, site), new(OfSite, 0, site), new(OfTenant, 0, tenant)],
-            bytes, urgency, evict: null);
+            bytes, urgency, evict: null, socket: null);
     }
 
-    private Lease? TryAdmit(ReadOnlySpan<Key> keys, long bytes, double urgency, Action? evict)
+    /// <summary>Tries an admission again and again, with growing pauses. Returns null if there is no room in time.</summary>
+    public async Task<Lease?> WaitForRoomAsync(Func<Lease?> tryBegin, TimeSpan waitMax, TimeProvider time, CancellationToken cancellation)
+    {
+        long began = time.GetTimestamp();
+        for (TimeSpan pause = FirstPause; time.GetElapsedTime(began) < waitMax; pause = pause < PauseMax / 2 ? 2 * pause : PauseMax)
+        {
+            if (tryBegin() is { } lease)
+            {
+                return lease;
+            }
+
+            // A waiting request keeps its connection from eviction, so those of a full site could take the neighbours' last room.
+            if (bytesMax - UsedBytes < bytesMax / 16)
+            {
+                break;
+            }
+
+            await Task.Delay(pause, time, cancellation);
+        }
+
+        return Counted(tryBegin());
+    }
+
+    private Lease? Counted(Lease? lease)
+    {
+        if (lease is null)
+        {
+            Interlocked.Increment(ref _refusals);
+        }
+
+        return lease;
+    }
+
+    private Lease? TryAdmit(ReadOnlySpan<Key> keys, long bytes, double urgency, Action? evict, Socket? socket)
     {
         Account[] accounts = new Account[keys.Length];
-        Lease lease = new(this, accounts, evict);
+        Lease lease = new(this, accounts, evict) { Socket = socket };
         lock (_gate)
         {
             for (int i = 0; i < keys.Length; i++)
@@ -109,11 +142,6 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
         if (TryCharge(lease, Math.Max(bytes, bytesMax / socketsMax), urgency))
         {
             return lease;
-        }
-
-        if (urgency >= Urgency.New)
-        {
-            Interlocked.Increment(ref _refusals);
         }
 
         lease.Dispose();
@@ -141,11 +169,16 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
                     return true;
                 }
 
+                if (urgency < Urgency.New)
+                {
+                    return false;
+                }
+
                 // A client that is over its share loses its own idle connections, and never those of others.
                 bool isClientFull = full is not null && (full == lease.Client || lease.Evict is not null);
-                victim = hasManyIdle ? _idle.First?.Value : null;
-                victim ??= isClientFull ? lease.Client.Idle.First?.Value : null;
-                if (victim is null || victim == lease || urgency < Urgency.New)
+                victim = hasManyIdle ? VictimAmong(_idle) : null;
+                victim ??= isClientFull ? VictimAmong(lease.Client.Idle) : null;
+                if (victim is null || victim == lease)
                 {
                     return false;
                 }
@@ -157,6 +190,9 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
             victim.Evict?.Invoke();
         }
     }
+
+    private static Lease? VictimAmong(LinkedList<Lease> idle) =>
+        idle.Take(VictimsMax).FirstOrDefault(static lease => !SendQueue.HasBytes(lease.Socket)) ?? idle.First?.Value;
 
     private bool TryBuffer(Lease lease, long bytes, double urgency)
     {
@@ -287,6 +323,8 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
 
         internal Action? Evict => evict;
 
+        internal Socket? Socket { get; init; }
+
         internal long Bytes { get; set; }
 
         internal long Buffered { get; set; }
@@ -302,10 +340,6 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
         /// <summary>Takes room for buffers. Negative bytes give it back, which always succeeds.</summary>
         public bool TryBuffer(long bytes, double urgency) => budget.TryBuffer(this, bytes, urgency);
 
-        /// <summary>Takes room for the buffers without which a transfer cannot go on, as soon as others have freed it.</summary>
-        public Task BufferAsync(long bytes, TimeProvider time, CancellationToken cancellation) => TryBuffer(bytes, Urgency.Established)
-            ? Task.CompletedTask : WaitForRoomAsync(() => TryBuffer(bytes, Urgency.Established), time, cancellation);
-
         /// <summary>Returns an empty lease of the same client, site and tenant.</summary>
         public Lease Sibling()
         {
@@ -320,7 +354,7 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
             }
         }
 
-        /// <summary>Counts a connection that is given up for lack of room.</summary>
+        /// <summary>Counts a connection or request that is given up for lack of room.</summary>
         public void NoteRefusal() => Interlocked.Increment(ref budget._refusals);
 
         public void Shrink(long bytes)

@@ -6,22 +6,28 @@ namespace Kapell.Transport.Traffic;
 
 /// <summary>
 /// Carries one direction of a request or relay, a piece at a time, between the two <see cref="MeteredStream"/>s of a copier. Short memory
-/// makes the pieces smaller, and never fails a transfer. An idle transfer holds no buffer.
+/// makes the pieces smaller, and no transfer waits for another. An idle transfer holds no buffer.
 /// </summary>
 /// <remarks>
 /// A copier's own buffer has 64 KiB, and is given back while its zero-byte read waits. So all waiting happens in that read: a write only
 /// starts to send the transfer's own piece, and the next read awaits it. The copier must write each piece that it has read, unchanged.
 /// </remarks>
-/// <param name="isReserved">True if the lease includes <see cref="ReservedBytes"/> for this transfer. It then never waits.</param>
-internal sealed class Transfer(TrafficBudget.Lease lease, bool isReserved, TimeProvider time)
+/// <param name="isReserved">True if the lease includes <see cref="ReservedBytes"/> for this transfer.</param>
+internal sealed class Transfer(TrafficBudget.Lease lease, bool isReserved)
 {
-    /// <summary>The smallest piece. With the framing of HTTP and TLS it fits into an array of 4 KiB.</summary>
+    /// <summary>The bytes of an HTTP/2 response that HttpClient takes from a backend, whether they are read or not.</summary>
+    public const int WindowBytes = 128 << 10;
+
+    /// <summary>A piece that, with the framing of HTTP and TLS, fits into an array of 4 KiB.</summary>
     public const int SmallPiece = 4000;
 
     public const int ReservedBytes = CopiesOfPiece * SmallPiece;
 
     /// <summary>A piece on its way to a stalled receiver is held here, by the HTTP layer, by TLS and by the socket's writer.</summary>
     private const int CopiesOfPiece = 4;
+
+    /// <summary>The piece of a transfer that gets no buffer at all. The charge for its connections covers that.</summary>
+    private const int TinyPiece = 1000;
 
     private const int MediumPiece = 4 * SmallPiece, LargePiece = 16 * SmallPiece;
     private Task _writing = Task.CompletedTask;
@@ -31,6 +37,9 @@ internal sealed class Transfer(TrafficBudget.Lease lease, bool isReserved, TimeP
 
     /// <summary>Gets the size of each piece that has been read.</summary>
     public Action<int>? Consumed { get; init; }
+
+    /// <summary>True if <see cref="WindowBytes"/> are charged while the receiver is slow. Without room the transfer then fails.</summary>
+    public bool BorrowsWindow { get; init; }
 
     /// <summary>True once a piece has been asked for. The transfer cannot be repeated then.</summary>
     public bool HasBegun { get; private set; }
@@ -44,14 +53,13 @@ internal sealed class Transfer(TrafficBudget.Lease lease, bool isReserved, TimeP
         if (_piece is null)
         {
             HasBegun = true;
-            await _writing;
+            await (BorrowsWindow && !_writing.IsCompleted ? HoldWindowAsync() : _writing);
             Buffer(0);
             _ = await from.ReadAsync(Memory<byte>.Empty, cancellation);
             int size = TakeSpareRoom();
-            if (size == SmallPiece && !isReserved)
+            if (size == SmallPiece && !isReserved && !Buffer(ReservedBytes, Urgency.Established))
             {
-                await lease.BufferAsync(ReservedBytes, time, cancellation);
-                _buffered = ReservedBytes;
+                size = TinyPiece;
             }
 
             byte[] piece = ArrayPool<byte>.Shared.Rent(size);
@@ -96,6 +104,18 @@ internal sealed class Transfer(TrafficBudget.Lease lease, bool isReserved, TimeP
     {
         await writing;
         await to.FlushAsync(cancellation);
+    }
+
+    private async Task HoldWindowAsync()
+    {
+        if (!lease.TryGrow(WindowBytes))
+        {
+            lease.NoteRefusal();
+            throw new IOException("too many clients of this site do not read their streams");
+        }
+
+        await _writing;
+        lease.Shrink(WindowBytes); // After a failure, the lease ends.
     }
 
     /// <returns>The size of the next piece.</returns>

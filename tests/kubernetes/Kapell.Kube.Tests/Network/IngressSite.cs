@@ -88,7 +88,8 @@ internal sealed class IngressSite : IAsyncDisposable
         };
         IPEndPoint PodOf(string service) =>
             new(IPAddress.Loopback, (service switch { "web" => _web, "self" => _ingress, _ => _next }).Number);
-        return _table = new IngressTable([.. byKind["Ingress"]], (_, service) => new("", [PodOf(service.Text("name"))]), sources);
+        IngressBackend BackendOf(string service) => new("", [PodOf(service)]) { AppProtocol = service == "h2c" ? "kubernetes.io/h2c" : "" };
+        return _table = new IngressTable([.. byKind["Ingress"]], (_, service) => BackendOf(service.Text("name")), sources);
     }
 
     /// <summary>Returns the head of the response. <c>|</c> stands for CRLF, also in the arguments.</summary>
@@ -151,6 +152,11 @@ internal sealed class IngressSite : IAsyncDisposable
                 return SendBytesAsync(context.Response, int.Parse(context.Request.QueryString.Value![1..], CultureInfo.InvariantCulture));
             case "/count":
                 return CountAsync(context);
+            case "/copy":
+                return context.Request.Body.CopyToAsync(context.Response.Body);
+            case "/refuse":
+                context.Response.StatusCode = StatusCodes.Status413PayloadTooLarge; // Kestrel then resets the stream of HTTP/2.
+                return Task.CompletedTask;
             case "/echo":
                 return new WebSocketMiddleware(EchoMessagesAsync, Options.Create(new WebSocketOptions()), NullLoggerFactory.Instance)
                     .Invoke(context);

@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 using System.Net.WebSockets;
+using System.Security.Cryptography;
 using System.Text;
 using Kapell.TestKit;
 using Kapell.Transport.Traffic;
@@ -87,28 +88,139 @@ public sealed class ShortMemoryTests : IAsyncLifetime
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task A_WebSocket_waits_while_all_buffers_are_taken(int version)
+    public async Task A_WebSocket_goes_on_while_all_buffers_are_taken(int version)
     {
         using ClientWebSocket socket = new();
         (socket.Options.HttpVersion, socket.Options.HttpVersionPolicy) = (new(version, 2 - version), HttpVersionPolicy.RequestVersionExact);
         await socket.ConnectAsync(new Uri("ws://shop.example/echo"), NewClient(HttpVersion.Version11), Cancel);
         await using WebSocketStream stream = WebSocketStream.Create(socket, WebSocketMessageType.Binary);
-        byte[] echo = new byte[5];
-        Task reading;
-        using (TrafficBudget.Lease other = _site.Budget.TryBegin(IPAddress.Any, "other", "other", 0)!)
-        {
-            while (other.TryBuffer(1024, urgency: 1e9))
-            {
-                // Takes all of the buffers.
-            }
+        byte[] message = RandomNumberGenerator.GetBytes(30_000), echo = new byte[message.Length];
+        TakeAllBuffers();
 
-            await stream.WriteAsync("hello"u8.ToArray(), Cancel);
-            reading = stream.ReadExactlyAsync(echo, Cancel).AsTask();
-            await Assert.ThrowsAsync<TimeoutException>(() => reading.WaitAsync(TimeSpan.FromMilliseconds(200), Cancel));
+        await stream.WriteAsync(message, Cancel);
+        await stream.ReadExactlyAsync(echo, Cancel).AsTask().WaitAsync(Wait.Deadline, Cancel);
+
+        Assert.Equal(message, echo);
+    }
+
+    [Fact]
+    public async Task A_duplex_stream_goes_on_while_all_buffers_are_taken()
+    {
+        await _site.ServeAsync(Ingress("kapell", "", service: "h2c"));
+        byte[] sent = RandomNumberGenerator.GetBytes(4 << 20);
+        using HttpContent content = new FlushedContent(PipeReader.Create(new MemoryStream(sent)));
+        content.Headers.ContentType = new("application/grpc");
+        TakeAllBuffers();
+
+        using HttpResponseMessage response =
+            await NewClient(HttpVersion.Version20).PostAsync("/copy", content, Cancel).WaitAsync(Wait.Deadline, Cancel);
+
+        Assert.Equal(sent, await response.Content.ReadAsByteArrayAsync(Cancel));
+    }
+
+    [Theory]
+    [InlineData("text/plain")]
+    [InlineData("application/grpc")]
+    public async Task A_paused_download_is_charged_for_the_window_of_its_HTTP2_backend(string type)
+    {
+        const int Films = 20;
+        await _site.ServeAsync(Ingress("kapell", "", service: "h2c"));
+        HttpClient player = NewClient(HttpVersion.Version20);
+        for (int i = 0; i < Films; i++)
+        {
+            HttpRequestMessage request = new(HttpMethod.Post, "/bytes?50000000")
+            {
+                Version = HttpVersion.Version20,
+                VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+                Content = new StringContent("a", Encoding.ASCII, type),
+            };
+            _opened.Add(await player.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, Cancel));
         }
 
-        await reading;
-        Assert.Equal("hello", Encoding.ASCII.GetString(echo));
+        await Wait.UntilAsync(() => _site.Budget.UsedBytes > Films * Transfer.WindowBytes, () => $"{_site.Budget.UsedBytes} bytes");
+    }
+
+    [Fact]
+    public async Task A_large_head_without_room_costs_only_its_own_request()
+    {
+        const int Film = 8 << 20;
+        HttpClient browser = NewClient(HttpVersion.Version20);
+        await using Stream film = await browser.GetStreamAsync($"/bytes?{Film}", Cancel);
+
+        // The connection's share has room for a further stream, but not for its head.
+        long taken = _site.Budget.BytesMax - _site.Budget.UsedBytes - (90 << 10);
+        using (TrafficBudget.Lease? others = _site.Budget.TryBegin(IPAddress.Any, "other", "other", taken, urgency: 1e9))
+        {
+            Assert.NotNull(others);
+            browser.DefaultRequestHeaders.Add("X-Large", new string('a', 15_000));
+
+            using HttpResponseMessage refused = await browser.GetAsync("/", Cancel).WaitAsync(Wait.Deadline, Cancel);
+
+            Assert.Equal(HttpStatusCode.ServiceUnavailable, refused.StatusCode);
+        }
+
+        await film.CopyToAsync(Stream.Null, Cancel); // throws if the body is cut
+    }
+
+    [Fact]
+    public async Task A_request_of_HTTP2_waits_for_room()
+    {
+        HttpClient browser = NewClient(HttpVersion.Version20);
+        await browser.GetByteArrayAsync("/", Cancel);
+        Task<byte[]> photo;
+        using (TrafficBudget.Lease others = _site.Budget.TryBegin(IPAddress.Any, "shop", "others", _site.Budget.BytesMax / 10 * 9, 1e9)!)
+        {
+            photo = browser.GetByteArrayAsync("/bytes?1000", Cancel);
+            await Assert.ThrowsAsync<TimeoutException>(() => photo.WaitAsync(TimeSpan.FromMilliseconds(200), Cancel));
+        }
+
+        Assert.Equal(1000, (await photo).Length);
+    }
+
+    [Fact]
+    public async Task A_waiting_request_does_not_take_the_neighbours_last_room()
+    {
+        TrafficBudget budget = _site.Budget;
+        using TrafficBudget.Lease? full = budget.TryBegin(IPAddress.Any, "shop", "full", budget.BytesMax / 20 * 19, urgency: 1e9);
+        Assert.Null(await budget.WaitForRoomAsync(static () => null, TimeSpan.FromDays(1), TimeProvider.System, Cancel)
+            .WaitAsync(Wait.Deadline, Cancel));
+    }
+
+    [Fact]
+    public async Task An_eviction_spares_a_connection_whose_answer_the_kernel_still_sends()
+    {
+        const int File = 200_000;
+        using TcpClient slow = new() { ReceiveBufferSize = 4096 };
+        await slow.ConnectAsync(IPAddress.Loopback, _site.Port, Cancel);
+        await slow.Client.SendAsync(Encoding.ASCII.GetBytes($"GET /bytes?{File} HTTP/1.1\r\nHost: shop.example\r\n\r\n"), Cancel);
+        await slow.GetStream().ReadExactlyAsync(new byte[1], Cancel);
+        while (_site.Budget.Evictions < 20)
+        {
+            await NewClient(HttpVersion.Version11).GetAsync("/", Cancel);
+        }
+
+        await slow.GetStream().ReadExactlyAsync(new byte[File], Cancel); // throws after a reset
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task An_empty_answer_that_ends_an_upload_keeps_its_status(int version)
+    {
+        await _site.ServeAsync(Ingress("kapell", "", service: "h2c"));
+        HttpClient client = NewClient(new Version(version, 2 - version));
+        using HttpResponseMessage response = await client.PostAsync("/refuse", new ByteArrayContent(new byte[2 << 20]), Cancel);
+        Assert.Equal(HttpStatusCode.RequestEntityTooLarge, response.StatusCode);
+    }
+
+    private void TakeAllBuffers()
+    {
+        TrafficBudget.Lease other = _site.Budget.TryBegin(IPAddress.Any, "other", "other", 0)!;
+        _opened.Add(other);
+        while (other.TryBuffer(1024, urgency: 1e9))
+        {
+            // Each call takes more.
+        }
     }
 
     private HttpClient NewClient(Version version)
