@@ -102,8 +102,8 @@ internal sealed record BackupSettings
         }
 
         string[] disk = [.. OptionalFile.ReadLines(DiskFileOf(layout))];
-        if (Platform.IsLinux && disk is [var noted, var point] && noted == folder && !MountTable.IsMountPoint(point)
-            && MountTable.RealPath(folder).StartsWith(point + "/", StringComparison.Ordinal))
+        if (Platform.IsLinux && disk is [var noted, var point] && noted == folder && point != "/"
+            && MountTable.RealPath(folder).StartsWith(point + "/", StringComparison.Ordinal) && !MountTable.IsMountPoint(point))
         {
             throw new UpException($"no backup is saved, because {point}, the disk of --backup-dir, is not mounted",
                 $"mount it. To save backups below its mount point instead: rm {DiskFileOf(layout)}");

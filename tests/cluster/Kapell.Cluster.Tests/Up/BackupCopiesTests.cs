@@ -82,6 +82,17 @@ public sealed class BackupCopiesTests : IDisposable
     }
 
     [Fact]
+    public void A_chosen_folder_needs_no_disk_of_its_own()
+    {
+        new BackupSettings { Folder = Path.Combine(_folder.CreateSubdirectory("chosen").FullName, "one") }.Save(_layout);
+
+        BackupSettings.EnsureFolder(_layout);
+        BackupSettings.EnsureFolder(_layout);
+
+        Assert.True(Directory.Exists(_layout.Backups));
+    }
+
+    [Fact]
     public async Task The_copy_of_a_log_never_shrinks()
     {
         FileInfo backup = Local();
