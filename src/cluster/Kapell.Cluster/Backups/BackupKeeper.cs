@@ -272,7 +272,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             string? former = VolumeRepository.List(layout).FirstOrDefault(found => found.Phrase != BackupPhrase.Ensure(layout)).Folder;
             string kept = new DeletedVolumes(layout.Volumes).Folder;
             return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes"
-                + (Directory.Exists(kept) ? $". If room is short: {kept} has the files of deleted claims, which rm -r erases" : "")
+                + (Directory.Exists(kept) ? $". If room is short: {kept} has the files of deleted claims, which you may erase" : "")
                 + (former is null ? "" : $". If room is short: a new recovery phrase has begun the copies anew, beside those in {former}. "
                     + "Move that folder to another disk, or choose a larger one with --backup-dir"));
         }
