@@ -23,6 +23,9 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
     /// <summary>An eviction looks at so many of the oldest idle connections for one that has delivered its last answer.</summary>
     private const int VictimsMax = 64;
 
+    /// <summary>A client with so many more idle connections than another gives way to it. A browser keeps about six.</summary>
+    private const int SpareIdleMax = 32;
+
     /// <summary>The longest time between two tries of a charge that waits.</summary>
     public static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(250);
 
@@ -30,6 +33,7 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
     private readonly Lock _gate = new(); // guards the following fields, and all accounts and leases
     private readonly Dictionary<Key, Account> _accounts = [];
     private readonly LinkedList<Lease> _idle = new(); // oldest first
+    private Account? _idlest; // the client with the most idle connections, as of the last one that became idle
     private long _used, _buffered, _idleBytes, _refusals, _evictions;
 
     public long BytesMax => bytesMax;
@@ -174,9 +178,12 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
                     return false;
                 }
 
-                // A client that is over its share loses its own idle connections, and never those of others.
+                // A client that is over its share loses its own idle connections. A flood that came first holds more than its present
+                // share, and goes before them.
                 bool isClientFull = full is not null && (full == lease.Client || lease.Evict is not null);
                 victim = hasManyIdle ? VictimAmong(_idle) : null;
+                victim ??= _idlest is { } flood && flood.Idle.Count > lease.Client.Idle.Count + SpareIdleMax
+                    ? VictimAmong(flood.Idle) : null;
                 victim ??= isClientFull ? VictimAmong(lease.Client.Idle) : null;
                 if (victim is null || victim == lease)
                 {
@@ -263,6 +270,7 @@ internal sealed class TrafficBudget(long bytesMax, long socketsMax)
             _idleBytes += lease.Bytes;
             _idle.AddLast(lease.AmongAll);
             lease.Client.Idle.AddLast(lease.AmongClients);
+            _idlest = _idlest?.Idle.Count > lease.Client.Idle.Count ? _idlest : lease.Client;
         }
         else
         {

@@ -63,7 +63,8 @@ public sealed class HonestTrafficTests
 
         Task<string[]> visits = new Crowd(seed, new Lines(network, 443, hasOneAddress), server, late.Token).VisitAsync();
         await Task.WhenAll(RollOutAsync(server, visits), FloodAsync(network, visits));
-        Assert.Empty(await visits);
+        string budget = await server.RunAsync("curl -sm 60 --noproxy '*' http://127.0.0.1:10266/metrics | grep ^kapell_ingress_bu; true");
+        Assert.True(await visits is [], $"{string.Join('\n', await visits)}\n{budget}");
         Assert.Equal(process, await server.RunAsync(Process));
     }
 

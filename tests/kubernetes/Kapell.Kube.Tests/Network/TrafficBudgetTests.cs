@@ -30,6 +30,23 @@ public sealed class TrafficBudgetTests
     }
 
     [Fact]
+    public void A_flood_of_idle_connections_that_came_first_gives_way_to_a_busy_client()
+    {
+        List<int> evicted = [];
+        _budget.TryConnect(Client(3), Request, () => evicted.Add(3));
+        Flood(_ => _budget.TryConnect(Client(1), Request, () => evicted.Add(1)));
+
+        for (int i = 0; i < 1000; i++)
+        {
+            TrafficBudget.Lease? busy = _budget.TryConnect(Client(2), Request, () => evicted.Add(2));
+            Assert.NotNull(busy);
+            busy.Enter();
+        }
+
+        Assert.Equal([1], evicted.Distinct());
+    }
+
+    [Fact]
     public void Idle_connections_of_many_clients_leave_a_quarter()
     {
         Assert.Equal(5000, Flood(i => _budget.TryConnect(Client(i), Request, static () => { })));
