@@ -64,7 +64,8 @@ internal sealed class Crowd(int seed, Lines lines, Shell machine, CancellationTo
     {
         using Socket listener = await lines.ListenAsync(cancellation);
         _ = lines.RelayAsync(listener, PhoneLine, cancellation); // ends with the listener
-        await machine.SaysAsync($"<body>{Photos} whole", "chromium --headless --no-sandbox --disable-gpu --disable-background-networking "
+        await machine.SaysAsync($"<body>{Photos} whole", "nice chromium --headless --no-sandbox --disable-gpu "
+            + "--disable-background-networking "
             + $"--no-proxy-server --host-resolver-rules='MAP site.test {listener.LocalEndPoint}, MAP * ~NOTFOUND' "
             + "--ignore-certificate-errors --user-data-dir=$(mktemp -d) --virtual-time-budget=600000 "
             + $"--dump-dom 'https://site.test/page?photos={Photos}&bytes={random.Next(50_000, 200_000)}'");

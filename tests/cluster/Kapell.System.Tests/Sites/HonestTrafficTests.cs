@@ -47,6 +47,7 @@ public sealed class HonestTrafficTests
         bool hasOneAddress = seed % 2 == 1;
         await using MachineLab lab = new();
         await lab.StartAsync(Programs.ImagesFolder, $"--ingress-memory {MemoryMebibytes}Mi");
+        lab.SetWeight(processes: 8); // A proxy that starves beside other labs would miss its own deadline for connecting to a pod.
         Shell server = lab.On("server");
         await lab.InstallAsync(nginx, "server", "/tmp/nginx");
         await PublishAsync(server);
