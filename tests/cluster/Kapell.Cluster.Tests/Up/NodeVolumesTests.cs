@@ -73,7 +73,7 @@ public sealed class NodeVolumesTests
         // A deleted claim returns to its node. The cluster plays the backup, and an empty one is where the claim is missing.
         FolderTree.Delete(layout.Volumes);
         await using TestCluster live = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
-        KubeObject space = await client.GetAsync(Resources.Namespaces, new ObjectKey("", "default"), None);
+        KubeObject space = await client.CreateAsync(Resources.Namespaces, "", JsonNode.Parse("""{"metadata": {"name": "shop"}}""")!, None);
         ClaimRestore restore =
             new(new BackupObjects(client, space, [], [], []), live.Client, files, nodes, "other", TimeProvider.System, isDryRun: false);
         JsonObject deleted = JsonNode.Parse("""{"metadata": {"name": "one"}, "spec": {"volumeName": "pvc-one"}}""")!.AsObject();
@@ -116,8 +116,8 @@ public sealed class NodeVolumesTests
         Assert.StartsWith("EMPTY", await Mending(allowsEmpty: true).MendAsync(KubeObject.From(deleted), None), StringComparison.Ordinal);
         Assert.Equal(VolumeContent.Empty, await nodes.LookAsync(claim, None));
 
-        deleted.ObjectOrNew("spec")["volumeName"] = "pvc-lost";
-        UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(deleted, None));
+        JsonObject lost = JsonNode.Parse("""{"metadata": {"name": "lost"}, "spec": {"volumeName": "pvc-lost"}}""")!.AsObject();
+        UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(lost, None));
         Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);
     }
 
