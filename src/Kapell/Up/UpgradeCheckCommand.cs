@@ -9,8 +9,8 @@ using Kapell.Storage;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// <c>kapell upgrade-check DATA-DIR</c>, which an upgrade runs with the new program: prints a line for each stored object that would stop
-/// working. Other releases rely on its argument, its first line and its exit codes.
+/// <c>kapell upgrade-check DATA-DIR</c>, which an upgrade runs with the new program: prints its notes, and a line for each stored object
+/// that would stop working. Other releases rely on its argument, its first line and its exit codes.
 /// </summary>
 internal static class UpgradeCheckCommand
 {
@@ -30,8 +30,13 @@ internal static class UpgradeCheckCommand
         ClusterLayout layout = new(dataDir);
         ReadyState server = RunningServer.Of(layout);
         using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
+        List<string> notes = await new UpgradeNotes(client, server).ListAsync(stopping);
         List<string> findings = await new StoredObjectCheck(client, time).RunAsync(stopping);
-        findings.ForEach(finding => output.WriteLine(VisibleText.Line(finding)));
+        foreach (string line in notes.Concat(findings))
+        {
+            output.WriteLine(VisibleText.Line(line));
+        }
+
         return findings.Count > 0 ? WouldBreak : 0;
     }
 

@@ -26,6 +26,7 @@ internal static class UpgradeCommand
         ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<bool> accepts = flags.Bool(UpgradeCheckCommand.AcceptFlag, false,
             "Upgrade although the new program names stored objects that would stop working, or fails to check them.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only check the new program, and name the stored objects that it concerns.");
         flags.Examples.Add("kapell upgrade /tmp/kapell-new");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -51,6 +52,12 @@ internal static class UpgradeCommand
         string file = Path.GetFullPath(flags.Arguments[0]);
         using KubeClient client = ClusterRequests.AsAdministrator(layout, facts.SecurePort, time);
         await TryAsync(file, layout, client, accepts.Value, output, stopping);
+        if (dryRun.Value)
+        {
+            output.WriteLine("nothing is upgraded: this was a dry run");
+            return 0;
+        }
+
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
         await RunningServer.Runner(layout, facts, time, ClusterHints.Printer(output)).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;

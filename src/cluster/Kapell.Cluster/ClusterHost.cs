@@ -130,7 +130,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         await output.FlushAsync(stopping);
         ReadyState facts = new()
         {
-            Pid = Environment.ProcessId, NodeName = options.NodeName, KubeletPort = options.KubeletPort,
+            Pid = Environment.ProcessId, Release = UpgradeNotes.Release, NodeName = options.NodeName, KubeletPort = options.KubeletPort,
             MirrorPort = Nodes.MirrorPort, Offline = options.Offline, Images = options.Images,
         };
         _role.Describe(facts);

@@ -63,6 +63,8 @@ public sealed class RollingUpgradeTests
             ]);
             await Task.WhenAll(writers.Select(static writer => writer.GoesOnWithoutLossAsync()));
 
+            await lab.InstallAsync(Programs.Kapell, "server", "/var/next");
+            await lab.On("server").SaysAsync("(?s)note, from .* clusters default/team.*dry run", "/var/next upgrade /var/next --dry-run");
             foreach (string program in (string[])[Programs.Kapell, former])
             {
                 await UpgradeAsync(lab, program);

@@ -8,6 +8,9 @@ internal sealed record ReadyState
 {
     public int Pid { get; set; }
 
+    /// <summary>Tells a later release's upgrade which of its notes apply. d44a588d and earlier releases leave it at 0.</summary>
+    public int Release { get; set; }
+
     public string NodeName { get; set; } = "";
 
     public int KubeletPort { get; set; }

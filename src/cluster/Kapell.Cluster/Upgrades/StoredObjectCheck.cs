@@ -14,7 +14,6 @@ namespace Kapell.Cluster.Upgrades;
 internal sealed class StoredObjectCheck(KubeClient running, TimeProvider time)
 {
     private const string TrialName = "upgrade-check";
-    private const int PageObjects = 100;
     private static readonly string[] Workloads =
         ["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "CronJob", "Job"];
 
@@ -24,37 +23,18 @@ internal sealed class StoredObjectCheck(KubeClient running, TimeProvider time)
         List<string> findings = [];
         foreach (string kind in Workloads.Append("CustomResourceDefinition"))
         {
-            ListOptions next = new() { Limit = PageObjects };
-            do
+            GroupVersionResource resource = DefinitionOf(kind).GroupVersionResource;
+            await foreach (KubeObject stored in StoredObjects.ListAsync(running, resource, stopping).Where(IsInUse))
             {
-                KubeList page = await ListAsync(kind, next, stopping);
-                foreach (KubeObject stored in page.Items.Where(IsInUse))
+                string? fault = Workloads.Contains(kind) ? await WorkloadFaultAsync(kind, stored, stopping) : DefinitionFault(stored);
+                if (fault is not null)
                 {
-                    string? fault = Workloads.Contains(kind) ? await WorkloadFaultAsync(kind, stored, stopping) : DefinitionFault(stored);
-                    if (fault is not null)
-                    {
-                        findings.Add($"{kind} {stored.Key}: {fault}");
-                    }
+                    findings.Add($"{kind} {stored.Key}: {fault}");
                 }
-
-                next = next with { Continue = page.Continue };
             }
-            while (next.Continue.Length > 0);
         }
 
         return findings;
-    }
-
-    private async Task<KubeList> ListAsync(string kind, ListOptions page, CancellationToken stopping)
-    {
-        try
-        {
-            return await running.ListPageAsync(DefinitionOf(kind).GroupVersionResource, "", page, stopping);
-        }
-        catch (StatusException e) when (e.Code == 404)
-        {
-            return new KubeList([], "", ""); // --runtime-config has switched the kind off.
-        }
     }
 
     private static ResourceDefinition DefinitionOf(string kind) => BuiltinResources.All.First(definition => definition.Kind == kind);

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Storage;
+using Kapell.Testing;
 using Kapell.TestKit;
 using Xunit;
 
@@ -41,6 +42,45 @@ public sealed class UpgradeCheckTests
         List<string> findings = await new StoredObjectCheck(client, TimeProvider.System).RunAsync(TestContext.Current.CancellationToken);
 
         Assert.Matches("^CustomResourceDefinition odd: its objects would not be served: .", Assert.Single(findings));
+    }
+
+    [Fact]
+    public async Task Each_changed_behaviour_names_its_objects_but_only_to_a_release_before_the_change()
+    {
+        CancellationToken none = TestContext.Current.CancellationToken;
+        await using TestCluster cluster = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, none);
+        await cluster.ApplyAsync("""
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: own}}
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: agent}, spec: {serviceAccountName: own,
+              volumes: [{name: a, hostPath: {path: /var/run/containerd/containerd.sock}}],
+              containers: [{name: a, image: a, ports: [{containerPort: 1, hostPort: 6443}]}]}}
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {serviceAccountName: own,
+              containers: [{name: a, image: a, ports: [{containerPort: 1, hostPort: 8080}]}]}}
+            ---
+            {apiVersion: v1, kind: Service, metadata: {name: near}, spec: {type: ExternalName, externalName: a.default.svc.cluster.local}}
+            ---
+            {apiVersion: v1, kind: Service, metadata: {name: far}, spec: {type: ExternalName, externalName: a.shop.svc.cluster.local}}
+            ---
+            {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: in}, spec: {podSelector: {}}}
+            ---
+            {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: out}, spec: {podSelector: {}, policyTypes: [Egress]}}
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: named}, spec: {
+              matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], operations: [CREATE], resources: [as]}]},
+              validations: [{expression: "request.name != 'a'"}]}}
+            """, none);
+
+        List<string> notes = await new UpgradeNotes(cluster.Client, new ReadyState { SecurePort = 6443 }).ListAsync(none);
+
+        Assert.Collection(notes,
+            static note => Assert.StartsWith("note, from d44a588d or earlier: pods default/agent: a hostPort", note),
+            static note => Assert.Contains("pods default/agent: new pods get the socket", note),
+            static note => Assert.Contains("networkpolicies default/out: ", note),
+            static note => Assert.Contains("services default/far: ", note),
+            static note => Assert.Contains("validatingadmissionpolicies named: request.name", note));
+        Assert.Empty(await new UpgradeNotes(cluster.Client, new ReadyState { Release = UpgradeNotes.Release }).ListAsync(none));
     }
 
     [Theory]
