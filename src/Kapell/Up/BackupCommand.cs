@@ -181,7 +181,7 @@ internal static class BackupCommand
                 "kapell status shows the servers; save on one that has a quorum");
         }
 
-        await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
+        await NameUncoveredClaimsAsync(client, withVolumes, needsPeriod, output, stopping);
         foreach (string folder in DataPart.UnknownIn(layout))
         {
             output.WriteLine(VisibleText.Line($"left out: the unknown folder {Path.Combine(layout.DataDir, folder)}"));
@@ -199,7 +199,8 @@ internal static class BackupCommand
         }
     }
 
-    private static async Task NameUncoveredClaimsAsync(KubeClient client, bool withVolumes, TextWriter output, CancellationToken stopping)
+    private static async Task NameUncoveredClaimsAsync(
+        KubeClient client, bool withVolumes, bool needsPeriod, TextWriter output, CancellationToken stopping)
     {
         try
         {
@@ -210,7 +211,8 @@ internal static class BackupCommand
                 {
                     { IsProvisioned: false } => "not of the storage class local-path",
                     _ when periods.GetValueOrDefault(claim.Name)?.IsNever == true => $"{CopyPeriod.Annotation} is {CopyPeriod.Never}",
-                    _ => withVolumes ? null : "see --backup-volumes",
+                    _ when !withVolumes || (needsPeriod && !periods.ContainsKey(claim.Name)) => "see --backup-volumes",
+                    _ => null,
                 };
                 output.Write(why is null ? "" : VisibleText.Line($"left out: the files of {claim} ({why})") + "\n");
             }

@@ -33,27 +33,46 @@ internal sealed record CopyPeriod(string Text)
 
     public bool IsValid => IsNever || Every is not null;
 
-    /// <summary>Lists the periods by NAMESPACE/NAME. A claim without the annotation has the period of another one of its pod.</summary>
+    /// <summary>Lists the periods by NAMESPACE/NAME. A claim without the annotation has the shortest one of its group.</summary>
     public static async Task<Dictionary<string, CopyPeriod>> ListAsync(KubeClient client, CancellationToken stopping)
     {
         KubeList all = await client.ListAsync(Resources.PersistentVolumeClaims, "", new ListOptions { MetadataOnly = true }, stopping);
         KubeObject[] annotated = [.. all.Items.Where(static claim => claim.Annotations.ContainsKey(Annotation))];
         Dictionary<string, CopyPeriod> periods = annotated
             .ToDictionary(static claim => $"{claim.Namespace}/{claim.Name}", static claim => new CopyPeriod(claim.Annotations[Annotation]));
-        foreach (string space in periods.Where(static p => p.Value.Every is not null).Select(static p => p.Key.Split('/')[0]).ToHashSet())
+        string[] names = [.. all.Items.Select(static claim => $"{claim.Key}")];
+        string[] periodic = [.. periods.Keys.Where(claim => periods[claim].Every is not null).OrderBy(claim => periods[claim].Every)];
+        foreach (IGrouping<string, string> space in periodic.GroupBy(static claim => claim.Split('/')[0]))
         {
-            ClaimUsers users = await ClaimUsers.ListAsync(client, space, periods.Keys, stopping);
-            foreach (KubeObject pod in users.Pods.Concat(users.Planned))
-            {
-                string[] claims = [.. PodReferences.ClaimsOf(pod).Select(claim => $"{space}/{claim}")];
-                IEnumerable<CopyPeriod> own = claims.Where(periods.ContainsKey).Select(claim => periods[claim]);
-                if (own.Where(static period => period.Every is not null).MinBy(static period => period.Every) is { } shortest)
-                {
-                    Array.ForEach(claims, claim => periods.TryAdd(claim, shortest));
-                }
-            }
+            ClaimUsers users = await ClaimUsers.ListAsync(client, space.Key, names, stopping);
+            Spread(periods, space, users.Pods.Concat(users.Planned));
         }
 
         return periods;
+    }
+
+    /// <summary>Passes periods on from pod to pod, as copies group their claims. A claim that is left out passes them on too.</summary>
+    /// <param name="periodic">The claims with a period of their own, the shortest first.</param>
+    internal static void Spread(Dictionary<string, CopyPeriod> periods, IEnumerable<string> periodic, IEnumerable<KubeObject> pods)
+    {
+        ILookup<string, string> companions = (
+            from pod in pods
+            let claims = PodReferences.ClaimsOf(pod).Select(claim => $"{pod.Namespace}/{claim}").ToArray()
+            from claim in claims
+            from other in claims
+            select (claim, other)).ToLookup(static pair => pair.claim, static pair => pair.other);
+        HashSet<string> reached = [];
+        foreach (string first in periodic.Where(reached.Add))
+        {
+            Queue<string> found = new([first]);
+            while (found.TryDequeue(out string? claim))
+            {
+                periods.TryAdd(claim, periods[first]);
+                foreach (string other in companions[claim].Where(reached.Add))
+                {
+                    found.Enqueue(other);
+                }
+            }
+        }
     }
 }

@@ -330,9 +330,12 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         entries = copy is null && SparesDisk ? CopyRoom.Guard(entries, layout) : entries;
         Dictionary<string, BlobId>? trees = copy?.Write(entries);
         long shared = trees is null ? sections!.Append(Plain(entries, isOneVolume: volumes.Length == 1), stopping) : 0;
+
+        // A backup's file ties its own snapshots together.
+        Moment moment = new(time.GetUtcNow(), sections is null && volumes.Length > 1 ? [SnapshotTags.NewGroup(volumes.Length)] : []);
         foreach ((string volume, VolumeTally tally) in tallies)
         {
-            SnapshotLink? link = trees is null ? null : Link(volume, node, trees[volume], tally);
+            SnapshotLink? link = trees is null ? null : Link(volume, node, trees[volume], tally, moment);
             _saved[volume] = new VolumeSection(volume, null)
             {
                 Offset = link is null || sections is null ? shared : sections.Append(link),
@@ -343,11 +346,16 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
     }
 
-    private SnapshotLink Link(string volume, string? node, BlobId tree, VolumeTally tally)
+    private SnapshotLink Link(string volume, string? node, BlobId tree, VolumeTally tally, Moment moment)
     {
         LocalClaim? claim = Array.Find(_claims, claim => claim.Volume == volume && claim.Node == node); // A stale folder has none.
         (string lacks, string whyUnfrozen) = (tally.Shortfall.Summary ?? "", tally.WhyUnfrozen ?? "");
-        List<string> tags = claim is null ? [] : [(HasSuccessor(claim) ? "former-claim:" : "claim:") + claim.Name];
+        List<string> tags = [.. moment.Tags];
+        if (claim is not null)
+        {
+            tags.Add((HasSuccessor(claim) ? "former-claim:" : "claim:") + claim.Name);
+        }
+
         if (lacks.Length > 0)
         {
             tags.Add(SnapshotTags.Incomplete);
@@ -363,7 +371,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
             tags.Add(SnapshotTags.Empty);
         }
 
-        BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags, sections is null ? null : Name);
+        BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags, sections is null ? null : Name, moment.Time);
         return new SnapshotLink(Repository.Folder, snapshot, tree, lacks, whyUnfrozen);
     }
 
@@ -392,4 +400,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         LeftOut.Add(VisibleText.Line($"the backup lacks files of {title}: {reason}"));
         LacksClaims |= fails;
     }
+
+    /// <summary>The time and the tags that all snapshots of one copy get.</summary>
+    private sealed record Moment(DateTimeOffset Time, string[] Tags);
 }

@@ -172,14 +172,14 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
             foreach ((string folder, string phrase) in VolumeRepository.List(layout))
             {
                 using Repository repository = new(folder, phrase);
-                foreach (BlobId id in repository.List(Repository.Snapshots))
+                List<BlobId> ids = repository.List(Repository.Snapshots);
+                foreach (BlobId id in ids)
                 {
                     snapshots[id] = _snapshots.TryGetValue(id, out Snapshot? known) ? known : Snapshot.Read(repository, id);
-                    if (snapshots[id] is { } snapshot)
-                    {
-                        shared.Add((snapshot, CopyOf(snapshot, folder, phrase)));
-                    }
                 }
+
+                Snapshot[] intact = [.. ids.Select(id => snapshots[id]).OfType<Snapshot>()];
+                shared.AddRange(SnapshotTags.MarkTorn(intact).Select(snapshot => (snapshot, CopyOf(snapshot, folder, phrase))));
             }
 
             (_backups, _snapshots) = (backups, snapshots);

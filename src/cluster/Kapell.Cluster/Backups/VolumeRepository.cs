@@ -109,11 +109,14 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     }
 
     /// <param name="backup">The name of the backup that will link to the snapshot; null for one between backups.</param>
-    public BlobId AddSnapshot(BlobId tree, string volume, string node, IEnumerable<string> tags, string? backup)
+    /// <param name="at">The time that the snapshots of one copy share; null for the present one.</param>
+    public BlobId AddSnapshot(BlobId tree, string volume, string node, IEnumerable<string> tags, string? backup, DateTimeOffset? at = null)
     {
-        string[] kind = backup is null ? [SnapshotTags.BetweenBackups] : [SnapshotTags.OfBackup, SnapshotTags.BackupName + backup];
-        DateTimeOffset now = DateTimeOffset.FromUnixTimeSeconds(time.GetUtcNow().ToUnixTimeSeconds()); // as it is stored
         _snapshots ??= Open().ReadSnapshots();
+        string[] kind = backup is null
+            ? [SnapshotTags.BetweenBackups, SnapshotTags.AfterBackup + LastSavedBackupOf(_snapshots.Where(s => s.Volume == volume))]
+            : [SnapshotTags.OfBackup, SnapshotTags.BackupName + backup];
+        DateTimeOffset now = DateTimeOffset.FromUnixTimeSeconds((at ?? time.GetUtcNow()).ToUnixTimeSeconds()); // as it is stored
         long last = _snapshots.Where(s => s.Volume == volume).Select(static s => s.Order).DefaultIfEmpty().Max();
         string[] order = last < now.UtcTicks ? [] : [$"{Snapshot.OrderTag}{last + 1}"], all = [.. kind, .. tags, .. order];
         _snapshots.Add(new Snapshot(Open().AddSnapshot(tree, "/" + volume, node, all, now), tree, all, volume, now));
@@ -184,13 +187,18 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         string[] unreadable = [.. Backups.Where(static b => b.Links is null).Select(static b => SnapshotTags.BackupName + b.Backup)];
         HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>()),
             .. existing];
-        List<Snapshot> snapshots = Open().ReadSnapshots();
+        List<Snapshot> snapshots = SnapshotTags.MarkTorn(Open().ReadSnapshots());
         Snapshot[] orphans = [.. snapshots
             .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
         Snapshot[] expired = [.. orphans,
             .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes, isShort)];
         return (expired, [.. snapshots.Except(expired).Select(static s => s.Tree).Union(links.Select(static link => link.Tree))]);
     }
+
+    /// <summary>A backup that was interrupted has left snapshots, but no file.</summary>
+    private string? LastSavedBackupOf(IEnumerable<Snapshot> snapshots) => snapshots.OrderByDescending(static s => s.Order)
+        .Select(static s => s.ValueOf(SnapshotTags.BackupName)).OfType<string>()
+        .FirstOrDefault(name => File.Exists(Path.Combine(layout.Backups, name)));
 
     private BlobId? LastTreeOf(string volume)
     {

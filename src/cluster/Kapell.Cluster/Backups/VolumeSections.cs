@@ -146,7 +146,10 @@ internal sealed class VolumeSections : IDisposable
         long? since = Array.Find(all, s => s.Id == own)?.Order;
         IEnumerable<Snapshot> later = all.Where(s => since is null || s.Order >= since)
             .Where(s => (since is not null && until == Timeline.End) || (s.Time > SavedAt && s.Time <= until));
-        Snapshot[] usable = [.. later.TakeWhile(s => s.Id == own || !s.IsOfBackupAfter(SavedAt))
+
+        // The snapshot of a later backup ends the search, unless the copies after it say that its backup was never saved.
+        HashSet<Snapshot> beforeNext = [.. later.TakeWhile(s => s.Id == own || !s.IsOfBackupAfter(SavedAt))];
+        Snapshot[] usable = [.. later.Where(s => beforeNext.Contains(s) || s.FollowsNoBackupAfter(SavedAt))
             .Where(s => s.Id == own || s.IsBetweenBackups())];
         Snapshot? whole = usable.LastOrDefault(static s => s.IsWhole());
         return (whole?.Id == own ? null : whole, usable is [.., var last] && last != whole && last.Id != own ? last : null);
@@ -165,7 +168,7 @@ internal sealed class VolumeSections : IDisposable
     private List<Snapshot> ListSnapshots()
     {
         using Repository repository = new(RepositoryFolder, _phrase);
-        return Snapshot.List(repository);
+        return SnapshotTags.MarkTorn(Snapshot.List(repository));
     }
 
     private long Append(Action<Stream> write)

@@ -77,7 +77,7 @@ internal sealed class RestoredVolumes(ClusterLayout layout, string phrase, TimeP
             await mirror.DownloadAsync(Repository.Snapshots, stopping);
         }
 
-        List<Snapshot> all = Snapshot.List(repository), chosen = [];
+        List<Snapshot> all = SnapshotTags.MarkTorn(Snapshot.List(repository)), chosen = [];
         List<string> lines = [];
         foreach (LocalClaim claim in BackupReplay.Claims(store).Where(static claim => claim.IsProvisioned))
         {

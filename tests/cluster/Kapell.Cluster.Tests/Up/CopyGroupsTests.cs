@@ -42,6 +42,19 @@ public sealed class CopyGroupsTests
         Assert.Equal(["a b c", "a b c", "a b c", "other"], await GroupsOfEachAsync(groups));
     }
 
+    [Fact]
+    public void Each_claim_that_is_copied_with_another_has_a_period()
+    {
+        Dictionary<string, CopyPeriod> periods =
+            new() { ["shop/db"] = new("1m"), ["shop/cache"] = new("never"), ["shop/wiki"] = new("1h") };
+        KubeObject[] pods = [Pod("c", "photos", "wiki", "dumps"), Pod("b", "cache", "photos"), Pod("a", "db", "cache"), Pod("d", "other")];
+
+        CopyPeriod.Spread(periods, ["shop/db", "shop/wiki"], pods);
+
+        Assert.Equal(["shop/cache never", "shop/db 1m", "shop/dumps 1m", "shop/photos 1m", "shop/wiki 1h"],
+            periods.Select(static period => $"{period.Key} {period.Value.Text}").Order(StringComparer.Ordinal));
+    }
+
     private static LocalClaim Claim(string name) => new($"shop/{name}", name, "one", IsProvisioned: true);
 
     private static Func<LocalClaim, Task<string[]?>> Kubelet(params string[] mounted) =>

@@ -373,23 +373,53 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         await _server.StartAsync();
         Write("table", MiB);
         string earlier = await SaveAsync(), backup = await SaveAsync(), phrase = BackupPhrase.Ensure(Layout);
-        DateTimeOffset Add(string? name, params string[] tags)
-        {
-            _clock.Jump(TimeSpan.FromMinutes(1));
-            using VolumeRepository repository = new(Layout, phrase, _clock, None);
-            repository.AddSnapshot(ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree, "pvc-a", "one", tags, name);
-            return _clock.GetUtcNow();
-        }
+        DateTimeOffset Add(string? name, params string[] tags) => AddSnapshot(backup, "pvc-a", name, tags);
 
         Add(Path.GetFileName(earlier));
         DateTimeOffset whole = Add(null), mixed = Add(null, SnapshotTags.Unfrozen);
-        Add(ClusterBackup.NameAt(_clock.GetUtcNow()));
+        string next = ClusterBackup.NameAt(_clock.GetUtcNow());
+        Add(next);
+        File.Copy(backup, Path.Combine(Layout.Backups, next));
         VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = Add(null).AddHours(1) };
 
         ClusterBackup.Extract(backup, phrase, null, restore);
 
         Assert.Collection(restore.Warnings,
             line => Assert.Matches($"{mixed:HH:mm}:..Z is passed over", line), line => Assert.Matches($"as of .* {whole:HH:mm}:", line));
+    }
+
+    [Fact]
+    public async Task An_interrupted_backup_hides_no_later_copy()
+    {
+        await _server.StartAsync();
+        Write("table", MiB);
+        string backup = await SaveAsync();
+        AddSnapshot(backup, "pvc-a", ClusterBackup.NameAt(_clock.GetUtcNow().AddMinutes(1)));
+        DateTimeOffset last = AddSnapshot(backup, "pvc-a", name: null);
+        VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = last.AddHours(1) };
+
+        ClusterBackup.Extract(backup, BackupPhrase.Ensure(Layout), null, restore);
+
+        Assert.Matches($"as of .* {last:HH:mm}:", Assert.Single(restore.Warnings));
+    }
+
+    [Fact]
+    public async Task A_copy_counts_and_expires_only_with_the_snapshots_of_all_its_claims()
+    {
+        await _server.StartAsync();
+        Write("table", MiB);
+        string backup = await SaveAsync(), whole = SnapshotTags.NewGroup(2), torn = SnapshotTags.NewGroup(2);
+        AddSnapshot(backup, "pvc-log", name: null, whole);
+        DateTimeOffset together = AddSnapshot(backup, "pvc-a", name: null, whole), cut = AddSnapshot(backup, "pvc-a", name: null, torn);
+        AddSnapshot(backup, "pvc-log", name: null);
+        VolumeRepository.Expire(Layout, _clock, None, copiesSince: DateTimeOffset.MaxValue);
+        VolumeRestore restore = new(_folder.Path, new VolumeProgress(TimeProvider.System, null)) { At = cut.AddHours(1) };
+
+        ClusterBackup.Extract(backup, BackupPhrase.Ensure(Layout), null, restore);
+
+        Assert.Collection(restore.Warnings,
+            line => Assert.Matches($"{cut:HH:mm}:..Z is passed over", line), line => Assert.Matches($"as of .* {together:HH:mm}:", line));
+        Assert.NotNull(SavedCopy.Best(new VolumeCopies(Layout, _clock).Of("pvc-a"), Timeline.End)?.Newer);
     }
 
     [Theory]
@@ -736,6 +766,17 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
             await new ClusterBackup(Layout, _clock) { SharesVolumes = true }.SaveAsync(file, _server.Options.EtcdPort, true, None);
         Assert.False(saved.LacksClaims, saved.LeftOut);
         return file;
+    }
+
+    /// <summary>Adds a snapshot with a backup's files a minute later, and returns its time.</summary>
+    /// <param name="name">The snapshot's backup; null for one between backups.</param>
+    private DateTimeOffset AddSnapshot(string backup, string volume, string? name, params string[] tags)
+    {
+        string phrase = BackupPhrase.Ensure(Layout);
+        _clock.Jump(TimeSpan.FromMinutes(1));
+        using VolumeRepository repository = new(Layout, phrase, _clock, None);
+        repository.AddSnapshot(ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree, volume, "one", tags, name);
+        return _clock.GetUtcNow();
     }
 
     private VolumeRestore TryRestore(string backup, string folder)
