@@ -269,7 +269,8 @@ internal sealed class ClaimRestore(
         string why = $"its files on {claim.Node} are lost, and the backup has none";
         if (!AllowsEmpty)
         {
-            throw new UpException(why, $"choose a backup with volumes; --{EmptyFlag} does without");
+            throw new UpException(why, $"if it had moved to another node: kapell volumes move {claim.Name} NODE. "
+                + $"Or choose a backup with volumes; --{EmptyFlag} does without");
         }
 
         try

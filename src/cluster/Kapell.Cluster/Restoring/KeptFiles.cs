@@ -25,7 +25,7 @@ internal sealed class KeptFiles(
         ObjectKey key = new("", claim.Spec.Text("volumeName"));
         if (!isUndo || files.IsShared || key.Name.Length == 0
             || await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved
-            || LocalClaims.Of(saved) is not { IsProvisioned: true } local)
+            || LocalClaims.Of(saved) is not { IsProvisioned: true } local || local.Name != $"{claim.Key}")
         {
             return false;
         }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.Versioning;
 using Kapell.Machinery;
 using Kapell.Storage;
 
@@ -58,6 +59,9 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>The folder beside the volumes' one in which a restore or a verification has its temporary files.</summary>
     public const string Scratch = "restore-aside";
 
+    /// <summary>Stands for the claim of a folder that may be a stale copy.</summary>
+    private const string NoClaim = "none";
+
     /// <summary>The prefix that replaces <c>pvc-</c> when the erasure begins, so that no restore takes a part of the files.</summary>
     private const string Erasing = "old-";
 
@@ -96,6 +100,32 @@ internal sealed class DeletedVolumes(string volumes)
         }
 
         return all.FindLast(deleted => deleted.Claim == wanted.Claim) ?? all.LastOrDefault();
+    }
+
+    /// <summary>
+    /// Finds the deletion that a restore of the cluster has gone back behind: that of a bound volume's own claim, or else the last one
+    /// since the volume was created. An undo after the restored time has given that deletion's claim another UID.
+    /// </summary>
+    [SupportedOSPlatform("linux")]
+    public WantedDeletion? FindUndone(KubeObject volume)
+    {
+        if (WantedDeletion.Of(volume) is not { } own)
+        {
+            return null;
+        }
+
+        DeletedVolume? exact = Find(volume.Name, own);
+        if ((exact ?? Find(volume.Name, WantedDeletion.Last)) is not { Claim: not NoClaim } kept || !VolumeFolder.HasFiles(kept.Path))
+        {
+            return null;
+        }
+
+        // A volume that has moved since that deletion has newer files elsewhere.
+        DateTimeOffset deleted = DateTimeOffset.FromUnixTimeSeconds(VolumeFolder.ChangedAt(kept.Path));
+        bool isOutdated = VolumeHold.LastMoveOf(volume)?.Time > deleted;
+        bool isOfThisVolume = exact is not null
+            || (KubeTime.TryParse(volume.Metadata.Text("creationTimestamp"), out DateTimeOffset created) && deleted > created);
+        return isOfThisVolume && !isOutdated ? new WantedDeletion(kept.Claim, IsExact: true) : null;
     }
 
     /// <summary>Moves a volume's folder here.</summary>
@@ -182,7 +212,7 @@ internal sealed class DeletedVolumes(string volumes)
         return isOurs ? new DeletedVolume(path, volume, order, until, claim) : null;
     }
 
-    private static string UidOf(string claim) => Guid.TryParseExact(claim, "D", out Guid uid) ? $"{uid}" : "none";
+    private static string UidOf(string claim) => Guid.TryParseExact(claim, "D", out Guid uid) ? $"{uid}" : NoClaim;
 
     private string PathOf(DeletedVolume deleted) => Path.Combine(Folder,
         string.Create(CultureInfo.InvariantCulture, $"{deleted.Volume}.{deleted.Number}.{deleted.Until}.{deleted.Claim}"));

@@ -207,29 +207,40 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
     }
 
-    /// <summary>Gives a volume its folder back once the cluster is restored to before its deletion, even if no pod mounts it.</summary>
+    /// <summary>
+    /// Puts a volume's folder back in its place once the cluster is restored to before its deletion, even if no pod mounts it. A volume
+    /// that had moved here after the restored time is tied to another node again, but its newest files must not be erased either.
+    /// </summary>
     private async Task UndeleteAsync(KubeObject? volume, CancellationToken cancellation)
     {
-        if (volume is null || FindOwnDeletion(volume) is null)
+        if (volume is null || FindUndoneDeletion(volume) is null)
         {
             return;
         }
 
         // The cache may miss that the volume has just been released.
-        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is { } current
-            && FindOwnDeletion(current) is { } wanted && new DeletedVolumes(_folder).TryTakeBack(volume.Name, wanted))
+        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is not { } current
+            || FindUndoneDeletion(current) is not { } wanted || !new DeletedVolumes(_folder).TryTakeBack(volume.Name, wanted))
         {
-            _events.Normal(current, "FilesTakenBack", $"{_node} had kept the files of this volume since its deletion, and uses them again");
+            return;
+        }
+
+        string kept = $"{_node} had kept the files of this volume since its deletion";
+        if (VolumeHold.NodesOf(current).DefaultIfEmpty(_node).Contains(_node))
+        {
+            _events.Normal(current, "FilesTakenBack", $"{kept}, and uses them again");
+        }
+        else
+        {
+            _events.Warning(current, "FilesOnAnotherNode", $"{kept}. They are in {Path.Combine(_folder, volume.Name)} until you delete "
+                + $"that folder. If the volume's own folder is missing, kapell volumes move NAMESPACE/CLAIM {_node} takes them");
         }
     }
 
     /// <returns>Null unless this node lacks the folder of a bound volume, and has kept it among the deleted ones.</returns>
-    private WantedDeletion? FindOwnDeletion(KubeObject volume)
-    {
-        bool isMissing = HasData(volume) && VolumeHold.Of(volume) is null && !Path.Exists(Path.Combine(_folder, volume.Name));
-        WantedDeletion? wanted = isMissing ? WantedDeletion.Of(volume) : null;
-        return wanted is not null && new DeletedVolumes(_folder).Find(volume.Name, wanted) is not null ? wanted : null;
-    }
+    private WantedDeletion? FindUndoneDeletion(KubeObject volume) =>
+        VolumeHold.Of(volume) is null && !Path.Exists(Path.Combine(_folder, volume.Name))
+            ? new DeletedVolumes(_folder).FindUndone(volume) : null;
 
     private async Task DeleteAsync(KubeObject? volume, CancellationToken cancellation)
     {

@@ -38,10 +38,16 @@ internal static class VolumeFolder
         }
 
         // A folder that a move has built is newer than any earlier move.
-        using OpenFolder open = OpenFolder.Open(folder);
-        long changed = FileCalls.StatusOf(open.Handle).Changed / FileTime.NanosecondsPerSecond;
         return VolumeHold.LastMoveOf(volume) is not var (source, moved) || source != node
-            || changed > (moved + SkewMax).ToUnixTimeSeconds();
+            || ChangedAt(folder) > (moved + SkewMax).ToUnixTimeSeconds();
+    }
+
+    /// <summary>The change time of a folder in Unix seconds, which a rename sets too.</summary>
+    [SupportedOSPlatform("linux")]
+    public static long ChangedAt(string folder)
+    {
+        using OpenFolder open = OpenFolder.Open(folder);
+        return FileCalls.StatusOf(open.Handle).Changed / FileTime.NanosecondsPerSecond;
     }
 
     /// <returns>The folder's new path, which begins with <see cref="SetAsidePrefix"/>.</returns>

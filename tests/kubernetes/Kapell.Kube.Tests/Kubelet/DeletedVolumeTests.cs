@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Usage;
+using Kapell.Machinery;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -102,6 +103,35 @@ public sealed class DeletedVolumeTests : IDisposable
         Delete("pvc-a", "all rows", wanted.Claim);
         Assert.True(_deleted.TryTakeBack("pvc-a", wanted));
         Assert.Equal("all rows", File.ReadAllText(_folder["pvc-a/file"]));
+    }
+
+    [Theory]
+    [InlineData(-1, "00000000-0000-0000-0000-000000000002", true)] // deleted, undone, and deleted again
+    [InlineData(1, "00000000-0000-0000-0000-000000000002", false)] // the volume came from a backup after that deletion
+    [InlineData(-1, "", false)] // a stale copy
+    public void A_restored_cluster_finds_a_later_claims_deletion_of_its_volume(int createdInHours, string claim, bool isFound)
+    {
+        Delete("pvc-a", "all rows", claim);
+        KubeObject volume = YamlObject.Of($$"""
+            metadata: {name: pvc-a, creationTimestamp: '{{KubeTime.Format(DateTimeOffset.UtcNow.AddHours(createdInHours))}}'}
+            spec: {claimRef: {uid: '00000000-0000-0000-0000-000000000001'} }
+            status: {phase: Bound}
+            """);
+
+        Assert.Equal(isFound, _deleted.FindUndone(volume) is { } wanted && _deleted.TryTakeBack("pvc-a", wanted));
+    }
+
+    [Fact]
+    public void A_volume_that_has_moved_since_its_deletion_does_not_get_that_folder()
+    {
+        const string Claim = "00000000-0000-0000-0000-000000000001";
+        Delete("pvc-a", "older rows", Claim);
+
+        Assert.Null(_deleted.FindUndone(YamlObject.Of($$"""
+            metadata: {name: pvc-a, annotations: { {{VolumeHold.MovedFrom}}: 'one {{KubeTime.Format(DateTimeOffset.UtcNow.AddHours(1))}}'} }
+            spec: {claimRef: {uid: '{{Claim}}'} }
+            status: {phase: Bound}
+            """)));
     }
 
     [Fact]
