@@ -335,10 +335,16 @@ public sealed class VolumeMoveTests
         await server.RunAsync(restore + " --to earlier && kubectl wait --for=jsonpath={.status.phase}=Bound pvc/earlier --timeout=3m");
         await node.SaysAsync("^second third$", "cat /var/lib/kapell/volumes/*/mark | sort | xargs");
         await server.RefusesAsync("default/earlier exists", restore + " --to earlier");
+        string foreign = (await server.RunAsync("kubectl get pvc log-db-0 -o 'jsonpath={.spec.volumeName}'")).Trim();
+        await server.ApplyAsync($$"""
+            {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: forged, annotations: {kapell.io/unfilled: 'true'} },
+              spec: {volumeName: {{foreign}}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi} } } }
+            """);
+        await server.RefusesAsync("default/forged exists", restore + " --to forged");
         await server.RefusesAsync("without a namespace", restore + " --to other/earlier");
         await server.RunAsync("""kubectl patch pvc earlier -p '{"spec": {"resources": {"requests": {"storage": "9Gi"}}}}'""");
         await server.RunAsync("kubectl wait --for=jsonpath={.status.capacity.storage}=9Gi pvc/earlier --timeout=3m");
-        await server.RunAsync("kubectl delete pvc earlier");
+        await server.RunAsync("kubectl delete pvc earlier forged");
 
         await server.RefusesAsync("kapell volumes restore default/rows-db-0 default/log-db-0,", restore + " --yes");
         restore += " default/log-db-0";

@@ -111,15 +111,17 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     public async Task CreateAsync(
         ObjectKey key, LocalClaim original, KubeObject volume, SavedCopy copy, string scratch, CancellationToken stopping)
     {
-        KubeObject claim = await client.FindAsync(Resources.PersistentVolumeClaims, key, stopping)
-            ?? await client.CreateAsync(Resources.PersistentVolumeClaims, key.Namespace, NewClaim(key, volume), stopping);
-        if (!claim.Annotations.ContainsKey(Unfilled))
+        KubeObject? existing = await client.FindAsync(Resources.PersistentVolumeClaims, key, stopping);
+        if (existing is not null && !await IsUnfilledAsync(existing, stopping))
         {
-            throw new UpException($"the claim {key} exists", "choose another name with --to");
+            throw new UpException($"the claim {key} exists", "choose another name with --to"
+                + (existing.Annotations.ContainsKey(Unfilled) ? "; or delete that claim, if an interrupted restore has left it" : ""));
         }
 
+        KubeObject claim = existing
+            ?? await client.CreateAsync(Resources.PersistentVolumeClaims, key.Namespace, NewClaim(key, volume), stopping);
         LocalClaim made = new($"{key}", claim.Spec.Text("volumeName"), original.Node, IsProvisioned: true);
-        if (await client.FindAsync(Resources.PersistentVolumes, new ObjectKey("", made.Volume), stopping) is null)
+        if (existing is null)
         {
             await client.CreateAsync(Resources.PersistentVolumes, "", NewVolume(made, claim, volume), stopping);
         }
@@ -138,6 +140,18 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         JsonObject filled = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Unfilled] = null } } };
         await client.PatchAsync(Resources.PersistentVolumeClaims, key, PatchKind.Merge, filled, stopping);
         await held.ReleaseAsync(made.Node, CancellationToken.None);
+    }
+
+    /// <summary>
+    /// True for the claim of an interrupted <see cref="CreateAsync"/>. Any user of the namespace can write a claim's annotation and name a
+    /// foreign volume in it, so only the volume proves that.
+    /// </summary>
+    private async Task<bool> IsUnfilledAsync(KubeObject claim, CancellationToken stopping)
+    {
+        ObjectKey key = new("", claim.Spec.Text("volumeName"));
+        return claim.Annotations.ContainsKey(Unfilled) && key.Name.Length > 0
+            && await client.FindAsync(Resources.PersistentVolumes, key, stopping) is { } volume
+            && volume.Spec.Get("claimRef").Text("uid") == claim.Uid && VolumeHold.Of(volume) is not null;
     }
 
     /// <returns>Null also if none of the pods has a node, because a restore then stops nothing.</returns>
