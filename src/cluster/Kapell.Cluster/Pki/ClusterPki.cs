@@ -301,6 +301,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         string file = layout.PkiFile(name + ".crt");
         string why = "";
         DateTimeOffset? since = null;
+        bool isNode = facts.Use == CertificateUse.Client && facts.CommonName.StartsWith("system:node:", StringComparison.Ordinal);
+        FormerStart? former = isNode ? new(layout, name) : null;
         if (File.Exists(file) && File.Exists(layout.PkiFile(name + ".key")))
         {
             try
@@ -314,14 +316,22 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 bool sameSubject = subject.CommonName == facts.CommonName && subject.Organizations.SequenceEqual(facts.Groups)
                     && CertificateAuthority.UseOf(leaf) == facts.Use;
                 bool soon = IsEarly(leaf) || leaf.NotAfter.ToUniversalTime() <= (time.GetUtcNow() + RenewBefore).UtcDateTime;
-                if (sameSubject && !soon && copy == pem && HasKey(leaf, keyPem) && authority.Accepts(leaf)
+                DateTimeOffset? reached = former?.Reached(time.GetUtcNow());
+                bool isBackdated = reached > leaf.NotBefore;
+                if (sameSubject && !soon && !isBackdated && copy == pem && HasKey(leaf, keyPem) && authority.Accepts(leaf)
                     && facts.AlternativeNames.All(have.Contains))
                 {
                     return;
                 }
 
                 why = soon ? " " + Until(leaf) : "";
-                since = sameSubject ? leaf.NotBefore : null;
+                DateTimeOffset start = isBackdated ? reached!.Value : leaf.NotBefore;
+                since = sameSubject ? start : null;
+                if (sameSubject && IsEarly(leaf))
+                {
+                    former?.Keep(leaf.NotBefore);
+                }
+
                 // Keep the earlier names and addresses, which clients may still use.
                 facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have.Take(NamesMax))] } : facts;
             }

@@ -21,13 +21,14 @@ internal sealed class RemovedNodes
     private static readonly ObjectKey Key = new("kube-system", "kapell-removed-nodes");
     private static readonly string KeyText = Key.ToString();
     private readonly IObjectStore _store;
+    private readonly TimeProvider _time;
     private readonly ObjectMirror _mirror;
     private readonly ConcurrentDictionary<string, CancellationTokenSource> _revocations = new(StringComparer.Ordinal);
     private KubeObject? _before;
 
     public RemovedNodes(IObjectStore store, ResourceDefinition configMaps, TimeProvider time)
     {
-        _store = store;
+        (_store, _time) = (store, time);
         _mirror = new ObjectMirror(configMaps, store, time, only: Key);
         _mirror.Listen(Revoke, _ => _before = null);
     }
@@ -62,10 +63,15 @@ internal sealed class RemovedNodes
         bool asksStore = mayReturn || !_mirror.Synced.IsCompleted || DamagedKeys().Contains(KeyText);
         KubeObject? list = asksStore ? await _store.GetAsync(_mirror.Resource, Key, cancellation) : _mirror.Find(Key);
         string removed = TimeOf(list, node);
-        // A time that cannot be read refuses every certificate of the node.
-        bool isRefused = removed.Length > 0
-            && (!KubeTime.TryParse(removed, out DateTimeOffset at) || certificate.NotBefore.ToUniversalTime() <= at.UtcDateTime);
-        return isRefused ? $"node {node} was removed from the cluster at {removed}" : null;
+        bool isRead = KubeTime.TryParse(removed, out DateTimeOffset at); // A time that cannot be read refuses every certificate.
+        if (removed.Length == 0 || (isRead && certificate.NotBefore.ToUniversalTime() > at.UtcDateTime))
+        {
+            return null;
+        }
+
+        bool isAhead = isRead && at > _time.GetUtcNow().AddMinutes(1);
+        return $"node {node} was removed from the cluster at {removed}"
+            + (isAhead ? " (a time in the future: set the clocks, or if they are right, join under another --node-name)" : "");
     }
 
     private static string TimeOf(KubeObject? list, string node) => (list?.Root ?? default(JsonElement)).Get("data").Text(node);

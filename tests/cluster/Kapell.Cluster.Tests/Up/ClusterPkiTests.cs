@@ -224,6 +224,22 @@ public sealed class ClusterPkiTests : IDisposable
     }
 
     [Fact]
+    public void A_nodes_certificate_gets_its_date_back_after_a_clock_was_behind()
+    {
+        Ensure();
+        (DateTime joined, DateTimeOffset right) = (Leaf("kubelet-client").NotBefore, _time.GetUtcNow().AddHours(1));
+        _time.AdjustTime(right.AddDays(-100));
+        Ensure();
+        Assert.True(Leaf("kubelet-client").NotBefore < joined.AddDays(-99));
+
+        _time.AdjustTime(right);
+        Ensure();
+
+        Assert.Equal(joined, Leaf("kubelet-client").NotBefore);
+        Assert.Empty(Ensure());
+    }
+
+    [Fact]
     public void A_key_that_does_not_match_its_certificate_is_detected()
     {
         Ensure();
