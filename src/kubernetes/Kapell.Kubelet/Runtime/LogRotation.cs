@@ -65,8 +65,8 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
         ReopenContainerLogRequest reopen = new() { ContainerId = container.Id };
         if (!File.Exists(path))
         {
-            // The log was deleted, or an earlier rotation was interrupted: have the runtime create a new file.
-            if (Directory.Exists(Path.GetDirectoryName(path)))
+            // The log or its folder was deleted, or a rotation was interrupted. The runtime's open file would grow without a limit.
+            if (container.Labels.ContainsKey(RuntimeLabels.PodUid))
             {
                 await cri.Runtime.ReopenContainerLogAsync(reopen, cancellationToken: cancellation);
             }
