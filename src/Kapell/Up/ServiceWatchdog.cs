@@ -27,7 +27,7 @@ internal sealed class ServiceWatchdog : IDisposable
     }
 
     /// <returns>Null if the variable is missing or 0.</returns>
-    /// <exception cref="UpException">The variable is no number of seconds.</exception>
+    /// <exception cref="UpException">The variable is not a whole number of seconds.</exception>
     public static ServiceWatchdog? Arm(ServiceManager manager, TimeProvider time, TextWriter output)
     {
         if (Environment.GetEnvironmentVariable(Variable) is not { Length: > 0 } text)

@@ -259,7 +259,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
         }
     }
 
-    // The bodies are no optional buffers: downloads could take all of those, and then no control frame would be read.
+    // Unread bodies are charged to the budget of requests. Downloads can use up that of buffers, and no control frame would then be read.
     private bool TryChargeBodies()
     {
         if (http2 is null)
