@@ -86,6 +86,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         EnsurePaths();
         Directory.CreateDirectory(options.Images);
         _programs = await NodePackages.EnsureAsync(mayInstall, WantsKubectl, output, stopping);
+        if (!options.Runs("proxy") || !options.Runs("network-policies"))
+        {
+            await NodeCleaner.DeleteTableAsync(_layout.PolicyTable, stopping); // An earlier start's table would hold every new pod.
+        }
+
         if (!File.Exists(ImageBuilder.PauseFile(options.Images)) && RuntimeInformation.OSArchitecture == Architecture.X64)
         {
             ImageBuilder.BuildPause(options.Images);
@@ -311,6 +316,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             if (round % RoundsPerShimCheck == 0)
             {
                 new Shims(_layout).Wake();
+                await InTurnAsync(() => EndUnpluggedPodsAsync(stopping), stopping);
             }
 
             await InTurnAsync(() => _containerdWatch!.StepAsync(stopping), stopping); // set before this loop starts
@@ -337,6 +343,17 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             await PodBridge.EnsureAsync(_layout.Bridge, _podRange, options, stopping);
             await PodBridge.ReconnectAsync(_layout, stopping);
             output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {damage}, which cut the pods off; that is mended");
+        }
+    }
+
+    /// <summary>Only a new sandbox gets a new veth pair. The kubelet creates one, as after the crash of a shim.</summary>
+    private async Task EndUnpluggedPodsAsync(CancellationToken stopping)
+    {
+        Shims shims = new(_layout);
+        foreach (string sandbox in CniRecords.Unplugged(_layout).Where(shims.RunsWithoutNetwork))
+        {
+            output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the veth pair of the sandbox {sandbox} is gone; its pod restarts");
+            await shims.KillAsync(sandbox, time, stopping);
         }
     }
 

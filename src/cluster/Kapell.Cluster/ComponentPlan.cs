@@ -217,6 +217,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--service-cluster-ip-range={options.ServiceCidr}", $"--nft-table={layout.NftTable}", $"--pod-bridge-interface={layout.Bridge}",
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
+        $"--cni-network={layout.CniNetwork}", $"--cni-network-cidr={podRange}",
         .. options.Runs("ingress") && options.Runs("routes") ? (string[])["--ingress-on-servers"] : [],
         "--healthz-bind-address=", // several clusters may share this machine
         .. options.HasOwnAddress ? (string[])[$"--nodeport-addresses={NodeAddressRanges}"] : [],

@@ -229,6 +229,40 @@ public sealed class TwoNodeTests
         await node.UntilAsync("^1 1$", $"sysctl -n {Switches} | xargs");
         await node.RunAsync("ip link delete $(ip -o link show type bridge | grep -o 'kap[0-9a-f]*' | head -1)");
         await server.UntilAsync($"curl --noproxy '*' -fsS -m 3 {pod.Address}/name");
+        await node.RunAsync("for device in /sys/class/net/veth*; do ip link set ${device##*/} down || :; done");
+        await server.UntilAsync($"curl --noproxy '*' -fsS -m 3 {pod.Address}/name");
+
+        await node.RunAsync("sysctl -w net.ipv4.conf.eth0.forwarding=0");
+        await node.UntilRefusesAsync("next: sysctl -w net/ipv4/conf/eth0/forwarding=1", "kapell status");
+        await node.RunAsync("sysctl -w net/ipv4/conf/eth0/forwarding=1");
+        await APolicyHoldsFromTheStartAndADeletedVethIsReplacedAsync(server, node, pod);
+    }
+
+    /// <summary>The hook keeps the pod's address out of its status, and tries a connection meanwhile.</summary>
+    private static async Task APolicyHoldsFromTheStartAndADeletedVethIsReplacedAsync(Shell server, Shell node, WebPod pod)
+    {
+        await server.ApplyAsync("""
+            {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: early},
+              spec: {podSelector: {matchLabels: {egress: none}}, policyTypes: [Egress]}}
+            """);
+        await node.UntilAsync("nft list ruleset | grep 'saddr != .* drop' | grep iifname");
+        foreach (string egress in (string[])["none", "all"])
+        {
+            await server.ApplyAsync($$"""
+                {apiVersion: v1, kind: Pod, metadata: {name: early-{{egress}}, labels: {egress: {{egress}} } },
+                  spec: {nodeName: node1, terminationGracePeriodSeconds: 0, containers: [{name: a, image: busybox, command: [sleep, 1d],
+                    lifecycle: {postStart: {exec: {command:
+                      [sh, -c, 'timeout 8 wget -O - {{pod.Address}}/name; echo $? >/tmp/code']} } } }]} }
+                """);
+        }
+
+        await server.UntilAsync("^[1-9]", "kubectl exec early-none -- cat /tmp/code");
+        await server.UntilAsync("^0$", "kubectl exec early-all -- cat /tmp/code");
+
+        string index = (await server.RunAsync("kubectl exec early-all -- cat /sys/class/net/eth0/iflink")).Trim();
+        await node.RunAsync($"ip link delete $(ip -o link | grep -oP '^{index}: \\K[^@]+')");
+        await server.UntilAsync($"kubectl exec early-all -- timeout 3 wget -O - {pod.Address}/name");
+        await server.RunAsync("kubectl delete networkpolicy/early pod/early-none pod/early-all");
     }
 
     private static async Task ALostContainerEndsBeforeItsSuccessorStartsAsync(Shell server, Shell node)

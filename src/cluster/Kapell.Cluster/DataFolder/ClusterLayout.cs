@@ -157,6 +157,8 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>The VXLAN device that carries packets to the pods of other nodes.</summary>
     public string Tunnel => TunnelPrefix + Id;
 
+    public string CniNetwork => "kapell-" + Id;
+
     /// <summary>The nftables table of this cluster's services.</summary>
     public string NftTable => "kapell-" + Id;
 

@@ -1,19 +1,19 @@
 using System.Net;
 using System.Text.Json;
+using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
+using Kapell.Network.Policies;
 
 namespace Kapell.Node.Runtime;
 
 /// <summary>The files in which libcni and the plugin host-local record each pod's network. Neither flushes them to the disk.</summary>
 internal static class CniRecords
 {
-    /// <summary>libcni's cache, shared by all runtimes of the machine. A file's name starts with its network's.</summary>
-    public const string Results = "/var/lib/cni/results";
+    /// <inheritdoc cref="CniCache.Folder"/>
+    public const string Results = CniCache.Folder;
 
     private const int SandboxIdLength = 64;
-
-    public static string NetworkOf(ClusterLayout layout) => "kapell-" + layout.Id;
 
     /// <summary>
     /// Deletes the records of this cluster that a power cut has left empty or full of zeros. Such a result fails every attempt to stop its
@@ -22,7 +22,7 @@ internal static class CniRecords
     public static void DeleteDamaged(ClusterLayout layout, string results = Results)
     {
         IEnumerable<FileInfo> reservations = AddressFiles(layout).Where(static file => FirstLine(file.FullName) is "" or ['\0', ..]);
-        foreach (FileInfo damaged in Files(results, NetworkOf(layout) + "-*").Where(static file => !IsJson(file)).Concat(reservations))
+        foreach (FileInfo damaged in Files(results, layout.CniNetwork + "-*").Where(static file => !IsJson(file)).Concat(reservations))
         {
             damaged.Delete();
         }
@@ -30,7 +30,7 @@ internal static class CniRecords
 
     /// <summary>Deletes the cached results that are left of a deleted cluster's pods.</summary>
     public static void DeleteResults(ClusterLayout layout) =>
-        Array.ForEach(Files(Results, NetworkOf(layout) + "-*"), static file => file.Delete());
+        Array.ForEach(Files(Results, layout.CniNetwork + "-*"), static file => file.Delete());
 
     /// <summary>The file of each reserved address, with the ID of the sandbox that holds it.</summary>
     public static IEnumerable<(string File, string Sandbox)> Addresses(ClusterLayout layout) => AddressFiles(layout)
@@ -43,8 +43,12 @@ internal static class CniRecords
     public static FileInfo[] ResultsOf(string sandbox) => Files(Results, $"*-{sandbox}-*");
 
     /// <summary>The names of the host's ends of the pods' veth pairs.</summary>
-    public static IEnumerable<string> HostDevices(ClusterLayout layout) => Files(Results, NetworkOf(layout) + "-*")
-        .SelectMany(InterfacesIn).Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
+    public static IEnumerable<string> HostDevices(ClusterLayout layout) => Files(Results, layout.CniNetwork + "-*").SelectMany(VethsIn);
+
+    /// <summary>The sandboxes whose veth pair no longer exists. They have ended, or another program has deleted the pair.</summary>
+    public static IEnumerable<string> Unplugged(ClusterLayout layout) => Files(Results, layout.CniNetwork + "-*")
+        .Where(static result => VethsIn(result).Any(static device => !HostFacts.HasInterface(device)))
+        .SelectMany(static result => result.Name.Split('-')).Intersect(Addresses(layout).Select(static address => address.Sandbox));
 
     private static bool IsJson(FileInfo result)
     {
@@ -58,12 +62,13 @@ internal static class CniRecords
         }
     }
 
-    private static IEnumerable<string> InterfacesIn(FileInfo result)
+    private static IEnumerable<string> VethsIn(FileInfo result)
     {
         try
         {
             JsonElement cached = JsonElement.Parse(File.ReadAllBytes(result.FullName));
-            return cached.Get("result").Items("interfaces").Select(static device => device.Text("name"));
+            return cached.Get("result").Items("interfaces").Select(static device => device.Text("name"))
+                .Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
         }
         catch (Exception e) when (e is FileNotFoundException or JsonException)
         {
@@ -72,7 +77,7 @@ internal static class CniRecords
     }
 
     private static IEnumerable<FileInfo> AddressFiles(ClusterLayout layout) =>
-        Files(Path.Combine(layout.Cni, "ipam", NetworkOf(layout)), "*").Where(static f => IPAddress.TryParse(f.Name, out _));
+        Files(Path.Combine(layout.Cni, "ipam", layout.CniNetwork), "*").Where(static f => IPAddress.TryParse(f.Name, out _));
 
     private static string FirstLine(string file)
     {

@@ -236,7 +236,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         string settings = $$"""
             {
               "cniVersion": "0.4.0",
-              "name": "{{CniRecords.NetworkOf(layout)}}",
+              "name": "{{layout.CniNetwork}}",
               "plugins": [
                 {
                   "type": "bridge",

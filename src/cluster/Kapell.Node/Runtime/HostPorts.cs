@@ -93,7 +93,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
 
     private async Task RestoreAsync(CancellationToken stopping)
     {
-        string network = CniRecords.NetworkOf(layout);
+        string network = layout.CniNetwork;
         Attachment[] pods = Directory.Exists(CniRecords.Results)
             ? [.. Directory.GetFiles(CniRecords.Results, network + "-*").Select(file => TryRead(file, network)).OfType<Attachment>()] : [];
         if (pods.Length == 0)

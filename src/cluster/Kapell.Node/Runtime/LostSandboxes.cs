@@ -75,7 +75,7 @@ internal sealed class LostSandboxes(ClusterLayout layout, string plugins, TimePr
         try
         {
             string content = await File.ReadAllTextAsync(result.FullName, stopping);
-            if (HostPorts.Attachment.Read(result.FullName, CniRecords.NetworkOf(layout), content) is { } ports)
+            if (HostPorts.Attachment.Read(result.FullName, layout.CniNetwork, content) is { } ports)
             {
                 await HostPorts.CallAsync(plugins, "DEL", ports, networkNamespace: "", stopping);
             }

@@ -77,6 +77,15 @@ internal static class NodeCleaner
     /// <summary>True if any containerd shim of the cluster is still running.</summary>
     public static bool HasPods(ClusterLayout layout) => new Shims(layout).List().Any();
 
+    /// <summary>Deletes an nftables table in both IP families, where it exists.</summary>
+    public static async Task DeleteTableAsync(string table, CancellationToken stopping)
+    {
+        foreach (string family in (string[])["ip", "ip6"])
+        {
+            await HostProcess.RunAsync("nft", ["delete", "table", family, table], stopping);
+        }
+    }
+
     /// <summary>Removes the network devices and nftables rules of a cluster without pods.</summary>
     public static async Task RemoveNetworkAsync(ClusterLayout layout, TextWriter output, CancellationToken stopping)
     {
@@ -87,14 +96,11 @@ internal static class NodeCleaner
             await HostProcess.RunAsync("ip", ["link", "delete", device], stopping);
         }
 
-        if (HostProcess.Find("nft") is { } nft)
+        if (HostProcess.Find("nft") is not null)
         {
-            foreach (string family in (string[])["ip", "ip6"])
+            foreach (string table in (string[])[layout.NftTable, layout.PolicyTable, layout.RoutesTable])
             {
-                foreach (string table in (string[])[layout.NftTable, layout.PolicyTable, layout.RoutesTable])
-                {
-                    await HostProcess.RunAsync(nft, ["delete", "table", family, table], stopping);
-                }
+                await DeleteTableAsync(table, stopping);
             }
 
             try

@@ -96,14 +96,14 @@ internal static class PodBridge
         return Array.Find(switches, static file => File.ReadAllText(file).Trim() == "0") is { } off ? $"{off} was 0" : null;
     }
 
-    /// <returns>Null unless a pod's device has left the bridge.</returns>
+    /// <returns>Null unless a pod's device is down, or has left the bridge.</returns>
     public static string? FindLoosePod(ClusterLayout layout)
     {
         const string Devices = "/sys/class/net";
-        string[] loose = !Directory.Exists(Devices) ? [] : [.. new DirectoryInfo(Devices).GetDirectories("veth*")
-            .Where(static device => !Directory.Exists(Path.Combine(device.FullName, "brport"))).Select(static device => device.Name)];
+        string[] loose = !Directory.Exists(Devices) ? []
+            : [.. new DirectoryInfo(Devices).GetDirectories("veth*").Where(IsLoose).Select(static device => device.Name)];
         string? own = loose.Length == 0 ? null : CniRecords.HostDevices(layout).FirstOrDefault(loose.Contains);
-        return own is null ? null : $"{own} had left the pods' bridge";
+        return own is null ? null : $"{own} was down, or had left the pods' bridge";
     }
 
     /// <summary>Plugs the running pods into a bridge that was created again.</summary>
@@ -113,7 +113,7 @@ internal static class PodBridge
         {
             try
             {
-                await IpAsync(["link", "set", device, "master", layout.Bridge], stopping);
+                await IpAsync(["link", "set", device, "master", layout.Bridge, "up"], stopping);
                 await IpAsync(["link", "set", device, "type", "bridge_slave", "hairpin", "on"], stopping);
             }
             catch (CommandFailedException) when (!HostFacts.HasInterface(device))
@@ -139,6 +139,20 @@ internal static class PodBridge
         if (HostFacts.HasInterface(name))
         {
             await IpAsync(["link", "delete", name], stopping);
+        }
+    }
+
+    private static bool IsLoose(DirectoryInfo device)
+    {
+        const int Up = 1; // IFF_UP
+        try
+        {
+            return !Directory.Exists(Path.Combine(device.FullName, "brport"))
+                || (Convert.ToInt32(File.ReadAllText(Path.Combine(device.FullName, "flags")).Trim(), 16) & Up) == 0;
+        }
+        catch (IOException)
+        {
+            return false; // The device has just been deleted.
         }
     }
 

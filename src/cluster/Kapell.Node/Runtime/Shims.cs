@@ -51,6 +51,14 @@ internal sealed class Shims(ClusterLayout layout)
     /// <summary>Continues the shims that a signal has stopped. Until then, their pods can neither restart nor end.</summary>
     public void Wake() => Send(List().Where(Signals.IsSuspended), Signals.Continue);
 
+    /// <summary>True if a sandbox has processes, and their network namespace has no <c>eth0</c>.</summary>
+    public bool RunsWithoutNetwork(string sandbox)
+    {
+        string[] devices = [.. List(sandbox).SelectMany(Children).Select(static process => Read($"/proc/{process}/net/dev"))];
+        return devices.Length > 0
+            && Array.TrueForAll(devices, static list => list.Length > 0 && !list.Contains(" eth0:", StringComparison.Ordinal));
+    }
+
     /// <summary>The sandboxes of the shims of runc, which serves a whole pod with one.</summary>
     public IEnumerable<string> Sandboxes() => List().Select(static pid => Read($"/proc/{pid}/cmdline").Split('\0'))
         .Where(static words => words[0].EndsWith("containerd-shim-runc-v2", StringComparison.Ordinal))

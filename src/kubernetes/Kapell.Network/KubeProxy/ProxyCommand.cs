@@ -127,6 +127,8 @@ public static class ProxyCommand
                 {
                     Bridge = options.PodInterface,
                     DnsAddress = options.NodeDnsAddress,
+                    CniNetwork = options.CniNetwork,
+                    LocalRanges = options.CniRanges,
                 } : null;
             Task WatchAsync(CancellationToken running) => new RulesetWatch(log).RunAsync(change =>
             {

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.Client.Events;
@@ -16,6 +17,7 @@ internal sealed class PolicyController : IReconciler<string>
 {
     private static readonly GroupVersionResource Policies = new("networking.k8s.io", "v1", "networkpolicies");
     private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(50); // batches bursts of pod changes
+    private static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
     private readonly IRuleset _ruleset;
     private readonly string _table;
     private readonly Informer _policies, _pods, _namespaces;
@@ -24,6 +26,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly EventRecorder _events;
     private readonly ILogger _log;
     private readonly TableCheck _check;
+    private CniCache? _sandboxes; // null without a CniNetwork
     private string _written = "";
     private bool _lacksIpv6;
     private HashSet<string> _warned = [];
@@ -71,12 +74,20 @@ internal sealed class PolicyController : IReconciler<string>
     /// <summary>The address of this node's own DNS server; empty if it has none.</summary>
     public string DnsAddress { get; init; } = "";
 
+    /// <summary>The name of the CNI network of this node's pods; empty if their addresses come only from their statuses.</summary>
+    public string CniNetwork { get; init; } = "";
+
+    /// <summary>The CIDRs of the <see cref="CniNetwork"/>.</summary>
+    public IReadOnlyList<IPNetwork> LocalRanges { get; init; } = [];
+
     public string Name => "network-policy";
 
     public async Task RunAsync(CancellationToken stopping)
     {
         Informer?[] informers = [_policies, _pods, _namespaces, _nodes, _slices];
         await Task.WhenAll(informers.OfType<Informer>().Select(i => i.WaitForSyncAsync(stopping)));
+        using CniCache? sandboxes = CniNetwork.Length > 0 ? new CniCache(CniNetwork, LocalRanges, () => _queue.Add("")) : null;
+        _sandboxes = sandboxes;
         _queue.Add("");
         await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
     }
@@ -105,11 +116,14 @@ internal sealed class PolicyController : IReconciler<string>
         string? strictness = Labels(BuiltInPeers.Home)?.GetValueOrDefault(BuiltInPeers.StrictDnsLabel);
         bool isDnsStrict = strictness is not (null or "false");
         WarnOfOpenDns(strictness is null && DnsAddress.Length > 0 ? policies : []);
+        LocalPods? local = policies.Count > 0 ? _sandboxes?.Read() : null;
         string Script(IpFamily family)
         {
             PolicyRules rules = new(family == IpFamily.V6, pods, Labels)
             {
                 Bridge = Bridge,
+                Local = local ?? LocalPods.None,
+                LocalRanges = local is null ? [] : LocalRanges,
                 Ingress = ingress,
                 StrictDns = isDnsStrict ? [BuiltInPeers.Dns(DnsAddress)] : [],
             };
@@ -145,6 +159,11 @@ internal sealed class PolicyController : IReconciler<string>
         }
 
         HungCalls.Clear(_table);
+        if (local is not null && !_sandboxes!.IsWatched)
+        {
+            return ReconcileResult.After(Poll);
+        }
+
         return _check.Tables.Count > 0 ? ReconcileResult.After(TableCheck.Every) : ReconcileResult.Done;
     }
 
@@ -156,7 +175,8 @@ internal sealed class PolicyController : IReconciler<string>
         }
         catch (RulesetException e)
         {
-            HungCalls.Report(_table, $"changes of network policies are not enforced, because nft fails: {e.Message}");
+            string held = LocalRanges.Count > 0 ? ", and new pods may have no network" : "";
+            HungCalls.Report(_table, $"changes of network policies are not enforced{held}, because nft fails: {e.Message}");
             throw;
         }
     }

@@ -4,13 +4,12 @@ using Kapell.Network.Proxy;
 namespace Kapell.Network.Policies;
 
 /// <summary>A pod with the fields that policies refer to, each read at most once.</summary>
-internal sealed class PolicyPod(KubeObject pod, IpFamily family)
+internal sealed class PolicyPod(KubeObject pod, IpFamily family, LocalPods local)
 {
     public KubeObject Object => pod;
 
     /// <summary>The pod's addresses of this family.</summary>
-    public string[] Addresses =>
-        field ??= NftAddress.All(pod.Status.Items("podIPs").Select(static i => i.Text("ip")).Where(a => IpFamily.Of(a) == family));
+    public string[] Addresses => field ??= [.. local.AddressesOf(pod).Where(address => IpFamily.Of(address) == family)];
 
     public ILookup<string, long> NamedPorts => field ??= pod.Spec.Items("containers").SelectMany(static c => c.Items("ports"))
         .Where(static p => p.Has("name")).ToLookup(static p => p.Text("name"), static p => p.Long("containerPort"));

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text;
 using Kapell.Core.Services;
 using Kapell.Machinery;
@@ -13,12 +14,18 @@ namespace Kapell.Network.Policies;
 internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
 {
+    private const string Forward = "chain forward { type filter hook forward priority filter; policy accept;\n";
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
     private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its definition
     private readonly Dictionary<string, string> _chains = new(StringComparer.Ordinal); // chain name to its rules
 
     /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
     public string Bridge { get; init; } = "";
+
+    public LocalPods Local { get; init; } = LocalPods.None;
+
+    /// <summary>The CIDRs of this node's pods, if <see cref="Local"/> gets each new pod.</summary>
+    public IReadOnlyList<IPNetwork> LocalRanges { get; init; } = [];
 
     /// <summary>Peers that only rules for incoming traffic can select: see <see cref="BuiltInPeers.Ingress"/>.</summary>
     public IReadOnlyList<KubeObject> Ingress { get; init; } = [];
@@ -51,12 +58,12 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         }
 
         StringBuilder text = new($"add table {Ip} {table}\ndelete table {Ip} {table}\n");
+        string newcomers = HoldNewcomers(all, policies);
         if (incoming.Count + outgoing.Count == 0)
         {
             // The pods of an IPv4 cluster have link-local IPv6 addresses too.
-            return text.Append(isV6 && isAnySelected && Bridge.Length > 0
-                ? $"table ip6 {table} {{\nchain forward {{ type filter hook forward priority filter; policy accept;\n{OnLink()}}}\n}}\n"
-                : "").ToString();
+            string rules = newcomers + (isV6 && isAnySelected && Bridge.Length > 0 ? OnLink() : "");
+            return text.Append(rules.Length > 0 ? $"table {Ip} {table} {{\n{Forward}{rules}}}\n}}\n" : "").ToString();
         }
 
         string type = isV6 ? "ipv6_addr" : "ipv4_addr";
@@ -82,9 +89,25 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
 
         // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
         // probes always arrive.
-        return text.Append($"chain forward {{ type filter hook forward priority filter; policy accept;\nct state established,related "
-            + $"accept\n{(isV6 ? OnLink() : "")}{Ip} saddr . {Ip} daddr @own accept\n")
+        return text.Append($"{Forward}{newcomers}ct state established,related accept\n")
+            .Append($"{(isV6 ? OnLink() : "")}{Ip} saddr . {Ip} daddr @own accept\n")
             .Append($"{Ip} saddr vmap @outgoing\n{Ip} daddr vmap @incoming\n}}\n}}\n").ToString();
+    }
+
+    /// <summary>Returns the rules that drop a new pod's packets until the table has its address. They also drop its replies.</summary>
+    private string HoldNewcomers(PolicyPod[] all, IReadOnlyList<KubeObject> policies)
+    {
+        StringBuilder rules = new();
+        HashSet<string> restricted = [.. policies.Select(static policy => policy.Namespace)];
+        foreach (IPNetwork range in LocalRanges.Where(range => IpFamily.Of(range) == Family && policies.Count > 0 && Bridge.Length > 0))
+        {
+            string[] known = [.. all.SelectMany(static pod => pod.Addresses).Union(Local.Unrestricted(restricted))
+                .Where(address => range.Contains(IPAddress.Parse(address))).Order(StringComparer.Ordinal)];
+            string unknown = known.Length > 0 ? $" {Ip} saddr != {{ {string.Join(", ", known)} }}" : "";
+            rules.Append($"iifname \"{Bridge}\" {Ip} saddr {NftAddress.OfRange($"{range}")}{unknown} drop\n");
+        }
+
+        return rules.ToString();
     }
 
     // Unlike ARP, neighbour discovery between the pods of a bridge passes the forward hook. Link-local addresses are in no pod's status,
@@ -96,7 +119,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         text.Append($"map {name} {{ type {type} : verdict; "
             + $"{(elements.Count > 0 ? $"elements = {{ {string.Join(", ", elements)} }} " : "")}}}\n");
 
-    private IEnumerable<PolicyPod> Read(IEnumerable<KubeObject> objects) => objects.Select(pod => new PolicyPod(pod, Family));
+    private IEnumerable<PolicyPod> Read(IEnumerable<KubeObject> objects) => objects.Select(pod => new PolicyPod(pod, Family, Local));
 
     /// <summary>Gives each selected pod an empty chain for each restricted direction. Returns the chains of each policy.</summary>
     private static ILookup<KubeObject, PolicyChain> Isolate(PolicyPod[] all, IReadOnlyList<KubeObject> policies, out bool isAnySelected)

@@ -1,3 +1,4 @@
+using System.Net;
 using Kapell.Base;
 
 namespace Kapell.Network.Proxy;
@@ -26,6 +27,12 @@ internal interface IRuleset
     /// Deletes the conntrack entries of UDP flows to a service address, which would otherwise keep going to a removed endpoint.
     /// </summary>
     Task ForgetUdpAsync(string address, int port, CancellationToken cancellation);
+
+    /// <summary>
+    /// Deletes the conntrack entries of unanswered UDP flows from a range. A flow that began while the rules were missing is not
+    /// masqueraded, and stays so for as long as its pod keeps sending.
+    /// </summary>
+    Task ForgetUnansweredUdpAsync(IPNetwork sources, CancellationToken cancellation);
 
     /// <summary>Lists the original destinations of the UDP flows in the conntrack table.</summary>
     Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(IEnumerable<IpFamily> families, CancellationToken cancellation);

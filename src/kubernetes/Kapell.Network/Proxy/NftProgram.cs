@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 using System.Runtime.Versioning;
 using System.Text.RegularExpressions;
 using Kapell.Storage;
@@ -10,6 +11,9 @@ namespace Kapell.Network.Proxy;
 internal sealed partial class NftProgram : IRuleset
 {
     private const int MessageMax = 500;
+
+    /// <summary>Each deletion starts a process.</summary>
+    private const int DeletionsMax = 200;
 
     public async Task ApplyAsync(string commands, CancellationToken cancellation)
     {
@@ -53,11 +57,19 @@ internal sealed partial class NftProgram : IRuleset
             arguments.AddRange(["--orig-dst", address, "-f", IpFamily.Of(address) == IpFamily.V6 ? "ipv6" : "ipv4"]);
         }
 
-        // If no flow matched, conntrack exits with 1 and prints "0 flow entries have been deleted".
-        (int code, string said) = await RunAsync("conntrack", arguments, "", cancellation);
-        if (code != 0 && !said.Contains("0 flow entries", StringComparison.Ordinal))
+        await DeleteFlowsAsync(arguments, cancellation);
+    }
+
+    public async Task ForgetUnansweredUdpAsync(IPNetwork sources, CancellationToken cancellation)
+    {
+        IpFamily family = IpFamily.Of(sources);
+        IEnumerable<(string Source, string Target)> pairs = Untranslated().Matches(await ListUdpAsync(family, cancellation))
+            .Select(static flow => (Source: flow.Groups[1].Value, Target: flow.Groups[2].Value))
+            .Where(pair => sources.Contains(IPAddress.Parse(pair.Source))).Distinct().Take(DeletionsMax);
+        foreach ((string source, string target) in pairs)
         {
-            throw new RulesetException(said);
+            await DeleteFlowsAsync(["-D", "-p", "udp", "-f", family.ApiName.ToLowerInvariant(),
+                "--orig-src", source, "--orig-dst", target, "--reply-dst", source], cancellation);
         }
     }
 
@@ -66,13 +78,7 @@ internal sealed partial class NftProgram : IRuleset
         HashSet<(string, int)> destinations = [];
         foreach (IpFamily family in families)
         {
-            string[] arguments = ["-L", "-p", "udp", "-f", family.ApiName.ToLowerInvariant()];
-            (int code, string output, string errors) = await MachineProgram.RunAsync("conntrack", arguments, "", cancellation);
-            if (code != 0)
-            {
-                throw new RulesetException(errors.Trim());
-            }
-
+            string output = await ListUdpAsync(family, cancellation);
             for (Match flow = OriginalDestination().Match(output); flow.Success; flow = flow.NextMatch())
             {
                 string address = flow.Groups[1].Value;
@@ -82,6 +88,27 @@ internal sealed partial class NftProgram : IRuleset
 
         return destinations;
     }
+
+    private static async Task<string> ListUdpAsync(IpFamily family, CancellationToken cancellation)
+    {
+        string[] arguments = ["-L", "-p", "udp", "-f", family.ApiName.ToLowerInvariant()];
+        (int code, string output, string errors) = await MachineProgram.RunAsync("conntrack", arguments, "", cancellation);
+        return code == 0 ? output : throw new RulesetException(errors.Trim());
+    }
+
+    private static async Task DeleteFlowsAsync(IReadOnlyList<string> arguments, CancellationToken cancellation)
+    {
+        // If no flow matched, conntrack exits with 1 and prints "0 flow entries have been deleted".
+        (int code, string said) = await RunAsync("conntrack", arguments, "", cancellation);
+        if (code != 0 && !said.Contains("0 flow entries", StringComparison.Ordinal))
+        {
+            throw new RulesetException(said);
+        }
+    }
+
+    // An unanswered flow whose reply is expected at its own source.
+    [GeneratedRegex(@" src=(\S+) dst=(\S+) .*\[UNREPLIED\] src=\S+ dst=\1 ")]
+    private static partial Regex Untranslated();
 
     // A line has the original direction first, then the reply's.
     [GeneratedRegex(@" dst=(\S+) sport=\d+ dport=(\d+).*")]

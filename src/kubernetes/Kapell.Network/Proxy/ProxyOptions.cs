@@ -28,6 +28,12 @@ internal sealed record ProxyOptions
     /// <summary>The name of the nftables tables for NetworkPolicies; empty if the proxy does not enforce them.</summary>
     public string PolicyTable { get; init; } = "";
 
+    /// <summary>The CNI network of this node's pods, from whose cache policies learn addresses early; empty if it is unknown.</summary>
+    public string CniNetwork { get; init; } = "";
+
+    /// <summary>The CIDRs of the <see cref="CniNetwork"/> on this node.</summary>
+    public IReadOnlyList<IPNetwork> CniRanges { get; init; } = [];
+
     /// <summary>True if the servers run the built-in ingress, which NetworkPolicies can then select.</summary>
     public bool HasIngress { get; init; }
 

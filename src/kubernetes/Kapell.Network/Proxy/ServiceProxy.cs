@@ -216,7 +216,7 @@ internal sealed class ServiceProxy
         try
         {
             await _ruleset.ApplyAsync(anew ? _script.Everything(_table) : _script.Changes(changes), stopping);
-            await ForgetUdpAsync(changes, stopping);
+            await ForgetUdpAsync(changes.Deleted, anew ? _table.Elements : changes.Added, stopping);
             if (anew && _options is { PodInterface.Length: > 0, NodePortsOnLoopback: true })
             {
                 await _ruleset.OpenLoopbackAsync(_options.PodInterface, stopping);
@@ -250,11 +250,11 @@ internal sealed class ServiceProxy
     }
 
     // UDP has no connection close: without deleting its conntrack entry, a client that keeps sending would stay on the old endpoint.
-    private async Task ForgetUdpAsync(RuleChanges changes, CancellationToken stopping)
+    // A flow that began while a service's rules were missing would stay without an endpoint.
+    private async Task ForgetUdpAsync(IEnumerable<ElementKey> deleted, IEnumerable<Element> added, CancellationToken stopping)
     {
         HashSet<(string Address, int Port)> flows = [];
-        foreach (ElementKey key in changes.Deleted.Concat(
-            changes.Added.Where(e => !e.Key.Map.Contains('_', StringComparison.Ordinal)).Select(e => e.Key)))
+        foreach (ElementKey key in deleted.Concat(added.Where(e => !e.Key.Map.Contains('_', StringComparison.Ordinal)).Select(e => e.Key)))
         {
             string[] parts = key.Key.Split(" . ");
             if (parts is [.., "udp", string port])

@@ -4,6 +4,7 @@ using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Routes;
@@ -87,6 +88,11 @@ internal sealed class RouteController : IReconciler<string>
             && plan.Others.Count > 0;
         await TryAsync(() => WriteRulesAsync(plan, hasTunnel, cancellation), faults);
         TimeSpan wait = faults.Count == 0 ? LookAgain : LookAgainSoon;
+        if (_options.Family == IpFamily.V4)
+        {
+            faults.AddRange(CheckInterfaces(plan.Own, hasTunnel));
+        }
+
         if (hasTunnel)
         {
             Say($"routes lead to the pods of other nodes: {plan.Others.Count}");
@@ -104,6 +110,20 @@ internal sealed class RouteController : IReconciler<string>
         return ReconcileResult.After(wait);
     }
 
+    private string[] CheckInterfaces(PodNode own, bool hasTunnel)
+    {
+        string call = _options.Table + " forwarding";
+        string[] devices = hasTunnel ? [_options.Bridge, _options.Device] : [_options.Bridge];
+        if (ForwardingCheck.FaultOfInterfaces(own.Address, devices) is not { } fault)
+        {
+            HungCalls.Clear(call);
+            return [];
+        }
+
+        HungCalls.Report(call, fault);
+        return [fault];
+    }
+
     private async Task OpenFirewallsAsync(List<string> faults, CancellationToken cancellation)
     {
         (bool written, IReadOnlyList<ProblemException> found) = await FirewallAccess.OpenAsync(_pods, mend: true, cancellation);
@@ -115,9 +135,11 @@ internal sealed class RouteController : IReconciler<string>
     private async Task WriteRulesAsync(RoutePlan plan, bool hasTunnel, CancellationToken cancellation)
     {
         string rules = RouteRules.Write(_options, plan);
+        bool isDamaged;
         try
         {
-            if (rules != _written || await _check.IsDamagedAsync(cancellation))
+            isDamaged = rules == _written && await _check.IsDamagedAsync(cancellation);
+            if (rules != _written || isDamaged)
             {
                 await _ruleset.ApplyAsync(rules, cancellation);
                 _check.Written([(_options.Family.Table, _options.Table)]);
@@ -133,6 +155,11 @@ internal sealed class RouteController : IReconciler<string>
         if (hasTunnel && _options.Family == IpFamily.V4)
         {
             await _ruleset.OpenLoopbackAsync(_options.Device, cancellation);
+        }
+
+        if (isDamaged)
+        {
+            await _ruleset.ForgetUnansweredUdpAsync(plan.Own!.Range, cancellation);
         }
     }
 

@@ -14,7 +14,7 @@ public sealed class CniRecordsTests : IDisposable
     public void Only_the_damaged_records_of_this_cluster_are_deleted()
     {
         ClusterLayout layout = new(Path.Combine(_folder, "data"));
-        string network = CniRecords.NetworkOf(layout);
+        string network = layout.CniNetwork;
         string results = Directory.CreateDirectory(Path.Combine(_folder, "results")).FullName;
         string ipam = Directory.CreateDirectory(Path.Combine(layout.Cni, "ipam", network)).FullName;
         (string File, string Content, bool Stays)[] files =

@@ -129,6 +129,30 @@ public sealed class PolicyRulesTests
         Assert.Equal(1, text.AsSpan().Count("10.0.0.1 : jump"));
     }
 
+    [Fact]
+    public void A_sandbox_is_restricted_before_its_status_has_its_address_and_held_until_its_pod_is_known()
+    {
+        const string Uid = "00000000-0000-0000-0000-000000000001";
+        static Sandbox Cached(string ns, string name, string address) => Sandbox.Parse(System.Text.Encoding.UTF8.GetBytes($$"""
+            {"cniArgs": [["K8S_POD_UID", "{{Uid}}"], ["K8S_POD_NAMESPACE", "{{ns}}"], ["K8S_POD_NAME", "{{name}}"]],
+             "result": {"ips": [{"address": "{{address}}/24"}]} }
+            """));
+        KubeObject restarted =
+            YamlObject.Of($"{{metadata: {{name: db, namespace: a, uid: '{Uid}'}}, status: {{podIPs: [{{ip: 10.0.0.1}}]}}}}");
+        PolicyRules rules = new(false, [restarted], static _ => null)
+        {
+            Bridge = "pods",
+            LocalRanges = [System.Net.IPNetwork.Parse("10.0.0.0/24")],
+            Local = new LocalPods([Cached("a", "db", "10.0.0.7"), Cached("a", "new", "10.0.0.8"), Cached("open", "new", "10.0.0.9")]),
+        };
+
+        string script = rules.Write("t", [Policy("a", "ingress: []")]);
+
+        Assert.Equal("drop", ChainOf(script, "10.0.0.7"));
+        Assert.DoesNotContain("10.0.0.1", script, StringComparison.Ordinal);
+        Assert.Contains("ip saddr 10.0.0.0/24 ip saddr != { 10.0.0.7, 10.0.0.9 } drop\nct state", script, StringComparison.Ordinal);
+    }
+
     private static KubeObject Policy(string ns, string spec) =>
         YamlObject.Of($"{{metadata: {{name: p, namespace: {ns}}}, spec: {{podSelector: {{}}, {spec}}}}}");
 

@@ -91,6 +91,8 @@ public sealed class RulesetTests
 
         public Task ForgetUdpAsync(string address, int port, CancellationToken cancellation) => Task.CompletedTask;
 
+        public Task ForgetUnansweredUdpAsync(System.Net.IPNetwork sources, CancellationToken cancellation) => Task.CompletedTask;
+
         public Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(
             IEnumerable<IpFamily> families, CancellationToken cancellation) => throw new NotSupportedException();
     }
