@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
@@ -69,30 +70,43 @@ internal static class DownCommand
         else if (Platform.IsLinux && !keep.Value && !NodeChoice.HasSimulatedNode(layout)
             && (Environment.IsPrivilegedProcess || FolderNames.Find(layout.DataDir, "containerd").Length > 0))
         {
-            NodePath.RefuseIfMovedWhileRunning(layout);
-            layout = NodeCleaner.AsStarted(layout);
-            if (!now.Value)
-            {
-                await NodeCleaner.TerminatePodsAsync(layout, grace.Value > TimeSpan.Zero ? grace.Value : TimeSpan.MaxValue, time, output,
-                    CancellationToken.None); // while DNS still answers
-            }
-
-            int stopped = 0;
-            if (NamedCluster.In(layout) is { } named)
-            {
-                stopped = Worker.Of(named).Sum(worker => PodsOf(worker, time));
-                await new Teardown(named, time, output)
-                    .StopWorkersAsync(now.Value ? null : grace.Value, CancellationToken.None);
-            }
-
-            new DnsStandby(layout).Stop();
-            await TrafficKeeper.StopAllAsync(layout, time, CancellationToken.None);
-            stopped += await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
-            output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");
+            await StopContainersAsync(layout, now.Value ? null : grace.Value, time, output);
         }
 
         return 0;
     }
+
+    /// <summary>Stops the containers of a cluster that is not isolated, and whose server has ended.</summary>
+    /// <param name="graceMax">Zero gives each pod its own grace period, and null gives none.</param>
+    [SupportedOSPlatform("linux")]
+    public static async Task StopContainersAsync(ClusterLayout layout, TimeSpan? graceMax, TimeProvider time, TextWriter output)
+    {
+        NodePath.RefuseIfMovedWhileRunning(layout);
+        layout = NodeCleaner.AsStarted(layout);
+        if (graceMax is { } grace)
+        {
+            await NodeCleaner.TerminatePodsAsync(layout, grace > TimeSpan.Zero ? grace : TimeSpan.MaxValue, time, output,
+                CancellationToken.None); // while DNS still answers
+        }
+
+        int stopped = 0;
+        if (NamedCluster.In(layout) is { } named)
+        {
+            stopped = Worker.Of(named).Sum(worker => PodsOf(worker, time));
+            await new Teardown(named, time, output).StopWorkersAsync(graceMax, CancellationToken.None);
+        }
+
+        new DnsStandby(layout).Stop();
+        await TrafficKeeper.StopAllAsync(layout, time, CancellationToken.None);
+        stopped += await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
+        output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");
+    }
+
+    /// <summary>True if this machine runs pods of a cluster that is not isolated.</summary>
+    [SupportedOSPlatform("linux")]
+    public static bool HasPods(ClusterLayout layout, TimeProvider time) => NodePath.HasPods(layout)
+        || (Environment.IsPrivilegedProcess && NodeCleaner.HasPods(layout))
+        || (NamedCluster.In(layout) is { } named && Worker.Of(named).Any(worker => PodsOf(worker, time) > 0));
 
     /// <summary>Counts the sockets of a worker's containerd shims, one for each pod. That needs no answer from its runtime.</summary>
     private static int PodsOf(Worker worker, TimeProvider time)

@@ -203,7 +203,10 @@ internal static class RestoreCommand
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
             await download.FetchRepositoryAsync(file, phrase, default);
-            ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
+            ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output))
+            {
+                StopPods = () => StopPods(layout, time, output),
+            };
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
             if (restore.LacksParts && options.AcceptDamage is null)
             {
@@ -214,6 +217,22 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{options.Source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+        }
+    }
+
+    /// <summary>Containers outlive a server that has crashed, or has stopped on a damaged store.</summary>
+    private static void StopPods(ClusterLayout layout, TimeProvider time, TextWriter output)
+    {
+        if (layout.IsIsolated && new IsolatedNode(layout, time).ProcessId is not null)
+        {
+            throw new UpException("the cluster's pods still run, and would keep writing to the files that this restore replaces",
+                $"kapell down {NamedCluster.FlagOf(layout)}; then run the same command again");
+        }
+
+        if (!layout.IsIsolated && DownCommand.HasPods(layout, time))
+        {
+            output.WriteLine("the pods are stopped, because their volumes are replaced");
+            DownCommand.StopContainersAsync(layout, TimeSpan.Zero, time, output).GetAwaiter().GetResult();
         }
     }
 

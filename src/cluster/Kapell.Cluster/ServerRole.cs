@@ -14,6 +14,7 @@ using Kapell.Cluster.Volumes;
 using Kapell.Component;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster;
@@ -233,6 +234,12 @@ internal sealed class ServerRole : MachineRole
 
         Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));
         await Parts.StepAsync("store", () => _member.StartAsync(() => _ = runtime.Value, stopping));
+        if (File.Exists(Layout.UnpackedVolumesFile))
+        {
+            File.Delete(Layout.UnpackedVolumesFile); // From now on, pods may write to those volumes.
+            DurableFile.SyncName(Layout.UnpackedVolumesFile);
+        }
+
         if (Standby is not null)
         {
             Duty renewal = new("certs", "CertificatesNotRenewed", TimeSpan.FromHours(1), RenewAsync) { IsExclusive = true };

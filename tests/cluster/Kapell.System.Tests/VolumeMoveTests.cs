@@ -250,6 +250,28 @@ public sealed class VolumeMoveTests
         await server.UntilAsync("^unsaved$", Mark);
     }
 
+    [Fact]
+    public async Task A_whole_restore_stops_the_pods_of_its_volumes_and_a_second_one_finds_their_files()
+    {
+        const string Restore = "mv /var/lib/kapell/etcd $(mktemp -ud /var/lib/kapell/etcd.XXXX) && "
+            + "KAPELL_RECOVERY_PHRASE=$(cat /var/lib/kapell/pki/recovery-phrase) kapell restore";
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 0);
+        Shell server = lab.On("server");
+        await server.ApplyAsync(Writer.Replace("kapell.io/backup: 1m", "", StringComparison.Ordinal));
+        await server.UntilAsync("^server true$", Place);
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo unsaved >/rows/mark'");
+        await lab.SignalAsync("server", "KILL");
+
+        await server.SaysAsync("the pods are stopped", Restore + " $(ls /var/lib/kapell/backups/*.backup | tail -1)");
+        await server.RunAsync("! pgrep -f '^sh -c trap exit' && ! ls /var/lib/kapell/volumes/*/mark");
+        await server.SaysAsync("has the files again", Restore + " --at now");
+
+        await server.RunAsync($"kapell up {MachineLab.StartFlags}");
+        await server.UntilAsync("^unsaved$", Mark);
+    }
+
     private static async Task AServerOfAnotherNameTakesTheRestoredVolumesAsync(Shell server)
     {
         await server.RunAsync("kapell backup save /tmp/last.backup --backup-volumes && cp /var/lib/kapell/pki/recovery-phrase /tmp/phrase");

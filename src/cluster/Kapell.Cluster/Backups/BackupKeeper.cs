@@ -151,6 +151,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         TimeSpan wait = _isWanted && _save.Fault is null ? ShortPause : _save.Pause;
         if (isUrgent || (isDue && time.GetElapsedTime(_save.Ended) >= wait))
         {
+            bool wasWanted = _isWanted;
             try
             {
                 _isWanted = false;
@@ -159,10 +160,13 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             }
             catch (UpException e)
             {
+                _isWanted |= wasWanted && Newest()?.FullName == newest?.FullName;
                 _save = Now(Newest(), TimeSpan.Zero, e); // Nothing was written, so the next round can try again.
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {
+                _isWanted |= wasWanted && Newest()?.FullName == newest?.FullName;
+
                 // A restart of the store breaks its snapshot off, and is soon over.
                 TimeSpan pause = e.InnerException is RpcException ? ShortPause : LongPause;
                 _save = Now(Newest(), pause, new UpException($"backups in {layout.Backups} cannot be saved or expired: {e.Message}",

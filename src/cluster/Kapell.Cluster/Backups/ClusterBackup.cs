@@ -329,11 +329,11 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <param name="source">A backup in format 2.</param>
-    public static VolumeSections SectionsOf(FileStream source, string phrase)
+    public static VolumeSections SectionsOf(FileStream source, string phrase, DateTimeOffset savedAt = default)
     {
         source.Position = 0;
         SealedFile.Skip(source);
-        return new VolumeSections(source, phrase) { Folder = DurableFile.ParentOf(source.Name) };
+        return new VolumeSections(source, phrase) { Folder = DurableFile.ParentOf(source.Name), SavedAt = savedAt };
     }
 
     private static void RefuseOtherFile(string file)

@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 
 namespace Kapell.Cluster.Backups;
 
@@ -19,9 +20,37 @@ internal sealed class EarlierCopies(
 
     /// <param name="beside">The backup that the caller reads itself; null for the chosen one.</param>
     /// <returns>Null if that backup has the newest copy, or none has files of the volume.</returns>
-    public BackupContents? Find(string volume, string? beside = null) =>
-        Backups.Find(backup => backup.Covers(volume)) is { } found && found.File != (beside ?? chosen) && found.HasFilesOf(volume)
-            ? found : null;
+    public BackupContents? Find(string volume, string? beside = null)
+    {
+        // A volume that was empty in its last backup may have got files and copies since.
+        BackupContents? last = Backups.Find(backup => backup.Volumes.GetValueOrDefault(volume) is { Offset: not 0 });
+        if (last is not null && last.File != (beside ?? chosen) && !last.HasFilesOf(volume) && HasLaterFiles(last, volume))
+        {
+            return last;
+        }
+
+        BackupContents? found = Backups.Find(backup => backup.Covers(volume));
+        return found is not null && found.File != (beside ?? chosen) && found.HasFilesOf(volume) ? found : null;
+    }
+
+    private bool HasLaterFiles(BackupContents backup, string volume)
+    {
+        if (at is not { } until)
+        {
+            return false;
+        }
+
+        try
+        {
+            using FileStream file = File.OpenRead(backup.File);
+            using VolumeSections sections = ClusterBackup.SectionsOf(file, backup.Phrase, backup.Time);
+            return sections.FindLater(backup.Volumes[volume], until).Whole?.Tags.Contains(SnapshotTags.Empty) == false;
+        }
+        catch (Exception e) when (e is FileNotFoundException || Repository.IsDamage(e))
+        {
+            return false; // That backup has just expired, or cannot give the volume.
+        }
+    }
 
     private List<BackupContents> UpToNewest(List<BackupContents> all)
     {

@@ -36,6 +36,12 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>True builds each volume and deletes it again. Its data are authenticated but become holes, which need no space.</summary>
     public bool IsTrial { get; init; }
 
+    /// <summary>Is called before a volume's folder is touched. A container would keep writing into the former one.</summary>
+    public Action? StopPods { get; init; }
+
+    /// <summary>Is called with a volume's name before its new folder appears, and with the new path of its former files, if any.</summary>
+    public Action<string, string?>? OnReplacing { get; init; }
+
     /// <summary>The names of all volumes of which the backup holds files, wanted or not.</summary>
     public HashSet<string> Found { get; } = [];
 
@@ -96,6 +102,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
             At = At,
             NamesLater = NamesLater,
             Limits = Limits,
+            StopPods = StopPods,
+            OnReplacing = OnReplacing,
         };
         ClusterBackup.Extract(backup, phrase, null, one);
         Found.Add(volume);
@@ -265,21 +273,27 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
         if (!IsTrial)
         {
-            MoveAway(volume);
+            StopPods?.Invoke();
+            string? former = MoveAway(volume);
+            OnReplacing?.Invoke(volume, former);
             builder.Commit(Path.Combine(folder, volume));
         }
     }
 
     /// <summary>Keeps the files that a volume has already, because they may be newer than the backup.</summary>
-    private void MoveAway(string volume)
+    /// <returns>Their new path; null if there were none.</returns>
+    private string? MoveAway(string volume)
     {
         DirectoryInfo present = new(Path.Combine(folder, volume));
         bool isEmptyFolder = present is { Exists: true, LinkTarget: null } && !present.EnumerateFileSystemInfos().Any();
-        if (Path.Exists(present.FullName) && !isEmptyFolder)
+        if (!Path.Exists(present.FullName) || isEmptyFolder)
         {
-            string kept = VolumeFolder.SetAside(folder, volume);
-            Warnings.Add(VisibleText.Line($"warning: the volume {volume} had files; they are in {kept} until you delete that folder"));
+            return null;
         }
+
+        string kept = VolumeFolder.SetAside(folder, volume);
+        Warnings.Add(VisibleText.Line($"warning: the volume {volume} had files; they are in {kept} until you delete that folder"));
+        return kept;
     }
 
     private static string Show(DateTimeOffset time) => $"{time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z";

@@ -93,6 +93,12 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>Exists after a restore, until no Secret has a token of a key that this cluster does not trust.</summary>
     public string StaleTokensFile => ConfFile("stale-tokens");
 
+    /// <summary>Lists the volumes that restores have unpacked since the last start.</summary>
+    public string UnpackedVolumesFile => ConfFile("unpacked-volumes");
+
+    /// <summary>The last script of the <see cref="PolicyTable"/>.</summary>
+    public string PolicyFile => ConfFile("network-policies.nft");
+
     public string NextEtcd => Path.Combine(DataDir, Facts.NextStoreFolder);
 
     /// <summary>A file that reserves disk space, which etcd releases when the disk is full.</summary>

@@ -30,15 +30,15 @@ internal sealed class ClaimCopier(
     public async Task RunRoundAsync(CancellationToken stopping)
     {
         ClaimReport[] claims = await api.UseAsync(client => CopyDueAsync(client, stopping));
+        if (_attempts.Values.Select(static attempt => attempt.Fault).OfType<string>().Distinct().ToArray() is { Length: > 0 } faults)
+        {
+            throw new UpException(string.Join('\n', faults), "mend that; kapell volumes shows the newest copies");
+        }
+
         if (Array.Find(claims, static c => c.Period?.IsValid == false) is { } invalid)
         {
             throw new UpException(VisibleText.Line($"the annotation {CopyPeriod.Annotation} of the claim {invalid.Claim.Name} is invalid"),
                 $"set it to a period from 1m on, such as 10m or 2h, or to {CopyPeriod.Never}");
-        }
-
-        if (_attempts.Values.Select(static attempt => attempt.Fault).OfType<string>().Distinct().ToArray() is { Length: > 0 } faults)
-        {
-            throw new UpException(string.Join('\n', faults), "mend that; kapell volumes shows the newest copies");
         }
     }
 

@@ -63,11 +63,15 @@ internal sealed class ServerRestore(
         !options.IsInPlace && NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd)
             ? new(named, options.NodeName) : null;
 
+    private readonly HashSet<string> _ofEarlierRestore = []; // the volumes whose folders have only an earlier restore's files
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
 
     /// <summary>True once <see cref="RunAsync"/> has found a <see cref="DataPart"/> damaged, or could not write it.</summary>
     public bool LacksParts { get; private set; }
+
+    /// <inheritdoc cref="VolumeRestore.StopPods"/>
+    public Action? StopPods { get; init; }
 
     private bool KeepsKeys => options is { IsInPlace: true, ReplacesKeys: false };
 
@@ -103,6 +107,12 @@ internal sealed class ServerRestore(
             WithOtherNodes = TakesAllVolumes,
             IsWanted = v => !kept.Contains(v),
             At = options.At,
+            StopPods = StopPods,
+            OnReplacing = (volume, former) =>
+            {
+                new UnpackedVolumes(layout).Add(volume, former);
+                _ofEarlierRestore.Remove(volume);
+            },
         };
 
         // The backup's servers are asked with a certificate from the CA that will count, before anything in the folder is replaced.
@@ -161,6 +171,9 @@ internal sealed class ServerRestore(
 
         HashSet<string> kept = [.. new DirectoryInfo(layout.Volumes).GetDirectories()
             .Where(static v => !VolumeRestore.IsWorkFolder(v.Name) && VolumeFolder.HasFiles(v.FullName)).Select(static v => v.Name)];
+        _ofEarlierRestore.UnionWith(new UnpackedVolumes(layout).WithoutFormerFiles);
+        kept.ExceptWith(_ofEarlierRestore);
+        kept.UnionWith(new UnpackedVolumes(layout).WithFormerFiles);
         if (kept.Count > 0)
         {
             say($"the volumes in {layout.Volumes} keep their present files; only missing and empty ones come from the backup");
@@ -191,6 +204,11 @@ internal sealed class ServerRestore(
         if (!options.IsInPlace)
         {
             new CopyIdentity(layout).Forget();
+        }
+
+        if (options.IsInPlace && options.ResumesIn(layout))
+        {
+            new UnpackedVolumes(layout).TakeFormerFilesBack(say);
         }
 
         FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
@@ -287,11 +305,12 @@ internal sealed class ServerRestore(
         {
             // Files that are still on this disk are newer than any earlier copy, and stay.
             bool isOwn = claim.Node == options.NodeName;
-            if (!files.Has(claim.Volume) && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
+            bool lacksFiles = !files.Has(claim.Volume) || _ofEarlierRestore.Contains(claim.Volume);
+            if (lacksFiles && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
             {
                 files.ReadEarlier(claim.Volume, earlier, isOwn);
             }
-            else if (isOwn && !files.Has(claim.Volume) && files.Elsewhere.Contains(claim.Volume))
+            else if (isOwn && lacksFiles && files.Elsewhere.Contains(claim.Volume))
             {
                 files.ReadOne(claim.Volume, copies.Newest, phrase, isOwn); // It has moved to this server after the backup.
             }

@@ -154,6 +154,11 @@ internal sealed class VolumeEndpoint(string root, string node, KubeClient? clien
             throw new IOException("a pod uses the volume");
         }
 
+        if (MountTable.AtOrBelow(Path.Combine(root, volume)) is [var mount, ..])
+        {
+            throw new IOException($"{mount} is a mount point; unmount it first");
+        }
+
         if (!VolumeFolder.HasFiles(Path.Combine(root, volume)))
         {
             return;

@@ -1,0 +1,46 @@
+using Kapell.Base;
+using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Storage;
+
+namespace Kapell.Node.Restoring;
+
+/// <summary>
+/// The volumes that whole restores have unpacked since the cluster last ran. Their files are a backup's, so a further restore must not
+/// take them for the application's latest. A line has a volume, a slash, and the name of the folder with its former files, if any.
+/// </summary>
+internal sealed class UnpackedVolumes(ClusterLayout layout)
+{
+    /// <summary>The volumes whose latest files are nowhere on this disk.</summary>
+    public IEnumerable<string> WithoutFormerFiles => Read().Where(static line => line.Former is null).Select(static line => line.Volume);
+
+    public IEnumerable<string> WithFormerFiles => Read().Where(static line => line.Former is not null).Select(static line => line.Volume);
+
+    /// <summary>Notes a volume, unless an earlier restore has. Only the first one has set the application's files aside.</summary>
+    public void Add(string volume, string? former) =>
+        Write(Read().Append((Volume: volume, Former: former)).DistinctBy(static line => line.Volume));
+
+    /// <summary>Puts the application's files back in place of the unpacked ones, which are set aside.</summary>
+    public void TakeFormerFilesBack(Action<string> say)
+    {
+        foreach ((string volume, string? former) in Read().Where(static line => line.Former is not null))
+        {
+            string folder = Path.Combine(layout.Volumes, volume);
+            string unpacked = Path.Exists(folder) ? $"; that restore's are in {VolumeFolder.SetAside(layout.Volumes, volume)}" : "";
+            DurableFile.Rename(former!, folder);
+            Write(Read().Where(line => line.Volume != volume));
+            say(VisibleText.Line($"the volume {volume} has the files again that an earlier restore had moved away{unpacked}"));
+        }
+    }
+
+    private (string Volume, string? Former)[] Read()
+    {
+        string? FolderOf(string name) => name.StartsWith(VolumeFolder.SetAsidePrefix, StringComparison.Ordinal)
+            && Path.Combine(layout.Volumes, name) is var path && Directory.Exists(path) ? path : null;
+        return [.. OptionalFile.ReadLines(layout.UnpackedVolumesFile).Select(static line => line.Split('/'))
+            .Where(static parts => parts.Length == 2).Select(parts => (parts[0], FolderOf(parts[1])))];
+    }
+
+    private void Write(IEnumerable<(string Volume, string? Former)> lines) => DurableFile.WriteText(
+        layout.UnpackedVolumesFile, string.Join('\n', lines.Select(static line => $"{line.Volume}/{Path.GetFileName(line.Former)}")));
+}
