@@ -9,6 +9,7 @@ using Kapell.Kubelet;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machines;
 using Kapell.Network.Proxy;
+using Kapell.Network.Policies;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Node.Traffic;
@@ -86,9 +87,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         EnsurePaths();
         Directory.CreateDirectory(options.Images);
         _programs = await NodePackages.EnsureAsync(mayInstall, WantsKubectl, output, stopping);
-        if (!options.Runs("proxy") || !options.Runs("network-policies"))
+        if (!options.EnforcesPolicies)
         {
-            await NodeCleaner.DeleteTableAsync(_layout.PolicyTable, stopping); // An earlier start's table would hold every new pod.
+            // An earlier start's table would hold every new pod.
+            new SavedPolicies(_layout.PolicyFile, _layout.PolicyTable).Save(null);
+            await NodeCleaner.DeleteTableAsync(_layout.PolicyTable, stopping);
         }
 
         if (!File.Exists(ImageBuilder.PauseFile(options.Images)) && RuntimeInformation.OSArchitecture == Architecture.X64)

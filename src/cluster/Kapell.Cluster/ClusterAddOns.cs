@@ -1,10 +1,12 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Moving;
 using Kapell.Cluster.Objects;
 using Kapell.Component.Pki;
+using Kapell.Core.Tokens;
 using Kapell.Hosting;
 using Kapell.Network.Ingress;
 using Kapell.Network.VirtualIp;
@@ -70,7 +72,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
                 () => plan().Ingress(), startsAgain: true);
         }
 
-        await server.EnsureAsync(c => JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+        await server.EnsureAsync(c => RenewWorkersAsync(c, stopping), stopping);
         if (!options.Runs("dns"))
         {
             return "no DNS server, as you asked";
@@ -89,6 +91,27 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
     }
 
+    /// <summary>Gives the workers their rights, and then tells them of the guards that this server has switched on.</summary>
+    /// <returns>The error text, or null on success.</returns>
+    private async Task<string?> RenewWorkersAsync(ClusterClient client, CancellationToken stopping)
+    {
+        if (await JoinRights.RenewAsync(client, options.Disabled, stopping) is { } error)
+        {
+            return error;
+        }
+
+        string path = $"/api/v1/namespaces/{ClusterInfo.Key.Namespace}/configmaps/{ClusterInfo.Key.Name}";
+        if (await client.TryReadAsync(path, stopping) is not JsonObject info || info["data"] is not JsonObject data
+            || NodeSettings.Read($"{data[NodeSettings.FileName]}")?.WithGuardsOf(options.Disabled, options.SeccompDefault) is not { } newer)
+        {
+            return null;
+        }
+
+        data[NodeSettings.FileName] = newer.ToJson();
+        (bool isWritten, string text) = await client.TryReplaceAsync(path, info, stopping);
+        return isWritten ? null : text;
+    }
+
     /// <summary>Creates the objects that workers need, on a server that runs no network or storage itself.</summary>
     public async Task<string> PrepareWorkersAsync(CancellationToken stopping)
     {
@@ -97,7 +120,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         await server.EnsureAsync(
             async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
             ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
-            ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+            ?? await RenewWorkersAsync(c, stopping), stopping);
 
         // Without a node to wait for, the first pod can come before a controller has created its account. A user's policy may refuse the
         // account, which must not stop the start: that controller retries, and reports it.

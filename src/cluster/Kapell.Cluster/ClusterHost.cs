@@ -6,6 +6,8 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
+using Kapell.Network.Policies;
+using Kapell.Network.Proxy;
 using Kapell.Storage;
 
 namespace Kapell.Cluster;
@@ -17,6 +19,7 @@ namespace Kapell.Cluster;
 internal sealed class ClusterHost : IAsyncDisposable
 {
     private static readonly TimeSpan DiskAnswersWithin = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan PoliciesEvery = TimeSpan.FromSeconds(1);
     private readonly MachineRole _role;
     private readonly ClusterLayout _layout;
     private readonly TimeProvider _time;
@@ -96,7 +99,7 @@ internal sealed class ClusterHost : IAsyncDisposable
             await extension.PrepareAsync(stopping);
         }
 
-        await NoteEndingAsync(_role.StartAsync(_duties, stopping), stopping);
+        await NoteEndingAsync(StartRoleAsync(stopping), stopping);
         if (Nodes.PreparingImages is { } images)
         {
             await _role.Parts.StepAsync("images", () => images); // or the first pod's pull fails, and backs off for ten seconds
@@ -254,6 +257,40 @@ internal sealed class ClusterHost : IAsyncDisposable
     {
         Nodes.EnsurePaths();
         return Task.CompletedTask;
+    }
+
+    /// <summary>Keeps the saved network policies in force while the start lasts, which may wait long for a server.</summary>
+    private async Task StartRoleAsync(CancellationToken stopping)
+    {
+        bool keepsPolicies = await TryRestorePoliciesAsync(stopping);
+        Task start = _role.StartAsync(_duties, stopping);
+        while (keepsPolicies && !start.IsCompleted)
+        {
+            await start.WaitAsync(PoliciesEvery, _time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            keepsPolicies = !start.IsCompleted && await TryRestorePoliciesAsync(CancellationToken.None);
+        }
+
+        await start;
+    }
+
+    /// <returns>False if no rules are saved, or they cannot be applied.</returns>
+    private async Task<bool> TryRestorePoliciesAsync(CancellationToken stopping)
+    {
+        if (!Platform.IsLinux || !File.Exists(_layout.PolicyFile))
+        {
+            return false;
+        }
+
+        try
+        {
+            await new SavedPolicies(_layout.PolicyFile, _layout.PolicyTable).RestoreAsync(new NftProgram(), stopping);
+            return true;
+        }
+        catch (RulesetException e)
+        {
+            _role.Parts.Say($"warning: no network policy holds until the proxy has started, because nft fails: {e.Message}");
+            return false;
+        }
     }
 
     private Task ReportHungCallsAsync(CancellationToken stopping)

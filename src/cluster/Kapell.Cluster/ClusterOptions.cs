@@ -209,6 +209,9 @@ internal sealed record ClusterOptions
 
     public bool Runs(string part) => !Disabled.Contains(part);
 
+    public bool EnforcesPolicies => Runs("proxy") && Runs("network-policies")
+        && !ComponentFlags.Any(static flag => flag is { Part: "proxy", Name: "network-policies", Value: "false" });
+
     /// <summary>
     /// The address at which pods reach their node's DNS server and balancer. Another CNI may use the node's whole range, so the node then
     /// has a reserved address.

@@ -217,7 +217,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--service-cluster-ip-range={options.ServiceCidr}", $"--nft-table={layout.NftTable}", $"--pod-bridge-interface={layout.Bridge}",
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
-        $"--cni-network={layout.CniNetwork}", $"--cni-network-cidr={podRange}",
+        $"--cni-network={layout.CniNetwork}", $"--cni-network-cidr={podRange}", $"--network-policies-file={layout.PolicyFile}",
         .. options.Runs("ingress") && options.Runs("routes") ? (string[])["--ingress-on-servers"] : [],
         "--healthz-bind-address=", // several clusters may share this machine
         .. options.HasOwnAddress ? (string[])[$"--nodeport-addresses={NodeAddressRanges}"] : [],
@@ -327,4 +327,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     /// <summary>Copies this plan with the port of an API server balancer on this node.</summary>
     public ComponentPlan With(int balancerPort) => new(options, layout, nodeAddress, podNetwork, podRange) { BalancerPort = balancerPort };
+
+    public ComponentPlan With(ClusterOptions other) =>
+        new(other, layout, nodeAddress, podNetwork, podRange) { BalancerPort = BalancerPort };
 }

@@ -426,8 +426,31 @@ internal sealed class WorkerRole(
         }
 
         await LearnServersAsync(own, stopping);
-        return node is not null && await FollowKeysAsync(own, node, stopping);
+        if (node is null)
+        {
+            return false;
+        }
+
+        KubeObject info = await own.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
+        await FollowGuardsAsync(info);
+        return await FollowKeysAsync(node, info, stopping);
     }, stopping);
+
+    /// <summary>Switches on the guards that the cluster has got since this node joined.</summary>
+    private async Task FollowGuardsAsync(KubeObject info)
+    {
+        if (NodeSettings.Read(info.Root.Get("data").Text(NodeSettings.FileName)) is not { } shared
+            || _cluster!.Settings.WithGuardsOf(shared.Disabled, shared.SeccompDefault) is not { } newer)
+        {
+            return;
+        }
+
+        new JoinedFile(Layout).Write(_cluster with { Settings = newer }, _saved);
+        _cluster = _cluster with { Settings = newer };
+        Plan = Plan.With(Plan.Options with { Disabled = newer.Disabled, SeccompDefault = newer.SeccompDefault });
+        Parts.Say("the cluster has switched on network policies or the default seccomp profile; this node follows");
+        await Parts.RestartOutdatedAsync();
+    }
 
     /// <summary>Restarts the pods if their addresses are from another range. A Node that is created again may get any.</summary>
     private async Task UseRangeAsync(ClusterOptions node, string address, string range, CancellationToken stopping)
@@ -467,9 +490,8 @@ internal sealed class WorkerRole(
 
     /// <summary>Follows a key rotation: trusts the published CAs, and requests new certificates once the new CA signs.</summary>
     /// <returns>True while the cluster waits for its nodes.</returns>
-    private async Task<bool> FollowKeysAsync(KubeClient own, KubeObject node, CancellationToken stopping)
+    private async Task<bool> FollowKeysAsync(KubeObject node, KubeObject info, CancellationToken stopping)
     {
-        KubeObject info = await own.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
         string mark = info.Root.Get("data").Text(KeyUsers.StepKey);
         bool isOver = mark.Length == 0 || mark.EndsWith(" " + KeyStep.Retire, StringComparison.Ordinal);
         if (mark.Length == 0 || node.Annotations.GetValueOrDefault(KeyUsers.Annotation) == mark)

@@ -259,6 +259,10 @@ public sealed class TwoNodeTests
         await server.UntilAsync("^[1-9]", "kubectl exec early-none -- cat /tmp/code");
         await server.UntilAsync("^0$", "kubectl exec early-all -- cat /tmp/code");
 
+        await node.RunAsync("grep -q 'saddr != .* drop' /var/lib/kapell/conf/network-policies.nft && nft flush ruleset");
+        await node.UntilAsync("nft list ruleset | grep 'ct direction reply accept'");
+        await server.UntilAsync($"kubectl exec early-all -- timeout 3 wget -O - {pod.Address}/name");
+
         string index = (await server.RunAsync("kubectl exec early-all -- cat /sys/class/net/eth0/iflink")).Trim();
         await node.RunAsync($"ip link delete $(ip -o link | grep -oP '^{index}: \\K[^@]+')");
         await server.UntilAsync($"kubectl exec early-all -- timeout 3 wget -O - {pod.Address}/name");

@@ -22,6 +22,24 @@ internal sealed record NodeSettings
     /// <summary>True if the servers have no node, and so no route to pods: every node must offer them a tunnel.</summary>
     public bool Tunnel { get; init; }
 
+    /// <summary>Adds the guards that the cluster has switched on since: network policies and seccomp. Nothing is switched off.</summary>
+    /// <returns>Null if there is none to add.</returns>
+    public NodeSettings? WithGuardsOf(IReadOnlyList<string> disabled, bool seccompDefault)
+    {
+        const string Policies = "network-policies";
+        bool addsPolicies = Disabled.Contains(Policies) && !Disabled.Contains("cni") && !disabled.Contains(Policies);
+        if (!addsPolicies && (SeccompDefault || !seccompDefault))
+        {
+            return null;
+        }
+
+        return this with
+        {
+            Disabled = addsPolicies ? [.. Disabled.Except([Policies])] : Disabled,
+            SeccompDefault = SeccompDefault || seccompDefault,
+        };
+    }
+
     public string ToJson() => new JsonObject
     {
         ["clusterCidr"] = ClusterCidr, ["serviceCidr"] = ServiceCidr,

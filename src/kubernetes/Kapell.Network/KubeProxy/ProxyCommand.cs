@@ -129,6 +129,7 @@ public static class ProxyCommand
                     DnsAddress = options.NodeDnsAddress,
                     CniNetwork = options.CniNetwork,
                     LocalRanges = options.CniRanges,
+                    Saved = options.PolicyFile.Length > 0 ? new SavedPolicies(options.PolicyFile, options.PolicyTable) : null,
                 } : null;
             Task WatchAsync(CancellationToken running) => new RulesetWatch(log).RunAsync(change =>
             {

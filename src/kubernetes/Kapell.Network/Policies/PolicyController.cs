@@ -28,7 +28,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly TableCheck _check;
     private CniCache? _sandboxes; // null without a CniNetwork
     private string _written = "";
-    private bool _lacksIpv6;
+    private bool _lacksIpv6, _wasDamaged;
     private HashSet<string> _warned = [];
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
@@ -80,6 +80,9 @@ internal sealed class PolicyController : IReconciler<string>
     /// <summary>The CIDRs of the <see cref="CniNetwork"/>.</summary>
     public IReadOnlyList<IPNetwork> LocalRanges { get; init; } = [];
 
+    /// <summary>Null if the rules are kept only in the kernel.</summary>
+    public SavedPolicies? Saved { get; init; }
+
     public string Name => "network-policy";
 
     public async Task RunAsync(CancellationToken stopping)
@@ -122,6 +125,7 @@ internal sealed class PolicyController : IReconciler<string>
             PolicyRules rules = new(family == IpFamily.V6, pods, Labels)
             {
                 Bridge = Bridge,
+                JudgesOpenConnections = _wasDamaged,
                 Local = local ?? LocalPods.None,
                 LocalRanges = local is null ? [] : LocalRanges,
                 Ingress = ingress,
@@ -145,14 +149,18 @@ internal sealed class PolicyController : IReconciler<string>
         _lacksIpv6 = lacksIpv6;
         string[] scripts = [.. _families.Select(Script)];
         string script = string.Concat(scripts);
-        bool isDamaged = script == _written && await _check.IsDamagedAsync(cancellation);
+        bool isDamaged = await _check.IsDamagedAsync(cancellation);
         if (isDamaged)
         {
             Log.RulesDamaged(_log, _table);
+            _wasDamaged = true;
+            scripts = [.. _families.Select(Script)];
+            script = string.Concat(scripts);
         }
 
         if (script != _written || isDamaged)
         {
+            Save(script);
             await ApplyAsync(script, cancellation);
             _written = script;
             _check.Written([.. _families.Where((_, i) => scripts[i].Contains('{')).Select(f => (f.Table, _table))]);
@@ -167,6 +175,18 @@ internal sealed class PolicyController : IReconciler<string>
         return _check.Tables.Count > 0 ? ReconcileResult.After(TableCheck.Every) : ReconcileResult.Done;
     }
 
+    private void Save(string script)
+    {
+        try
+        {
+            Saved?.Save(script.Contains('{', StringComparison.Ordinal) ? script : null);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            Log.PoliciesNotSaved(_log, e.Message);
+        }
+    }
+
     private async Task ApplyAsync(string script, CancellationToken cancellation)
     {
         try
@@ -175,6 +195,11 @@ internal sealed class PolicyController : IReconciler<string>
         }
         catch (RulesetException e)
         {
+            if (_written.Length > 0)
+            {
+                Save(_written);
+            }
+
             string held = LocalRanges.Count > 0 ? ", and new pods may have no network" : "";
             HungCalls.Report(_table, $"changes of network policies are not enforced{held}, because nft fails: {e.Message}");
             throw;

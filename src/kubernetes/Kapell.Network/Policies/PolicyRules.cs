@@ -22,6 +22,9 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
     public string Bridge { get; init; } = "";
 
+    /// <summary>True applies the rules to all packets of clients, whose connections may have begun without the rules.</summary>
+    public bool JudgesOpenConnections { get; init; }
+
     public LocalPods Local { get; init; } = LocalPods.None;
 
     /// <summary>The CIDRs of this node's pods, if <see cref="Local"/> gets each new pod.</summary>
@@ -89,7 +92,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
 
         // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
         // probes always arrive.
-        return text.Append($"{Forward}{newcomers}ct state established,related accept\n")
+        string open = JudgesOpenConnections ? "ct state related accept\nct direction reply accept" : "ct state established,related accept";
+        return text.Append($"{Forward}{newcomers}{open}\n")
             .Append($"{(isV6 ? OnLink() : "")}{Ip} saddr . {Ip} daddr @own accept\n")
             .Append($"{Ip} saddr vmap @outgoing\n{Ip} daddr vmap @incoming\n}}\n}}\n").ToString();
     }

@@ -20,7 +20,7 @@ internal sealed class ProxyFlags
     private readonly FlagValue<string> _interface;
     private readonly FlagValue<string> _prefix;
     private readonly FlagValue<bool> _policies, _ingress;
-    private readonly FlagValue<string> _cniNetwork, _cniRanges;
+    private readonly FlagValue<string> _cniNetwork, _cniRanges, _policyFile;
     private readonly FlagValue<string> _dns;
     private readonly FlagValue<string> _apiServer;
     private readonly FlagValue<string> _config;
@@ -58,6 +58,7 @@ internal sealed class ProxyFlags
         _prefix = _flags.String("pod-interface-name-prefix", "", "The name prefix of all clusters' pod bridges.");
         _policies = _flags.Bool("network-policies", false,
             "Also enforce network policies. Needs permission to read them, pods and namespaces.");
+        _policyFile = _flags.String("network-policies-file", "", "A file that gets the policies' last rules, for nft -f after a reboot.");
         _cniNetwork = _flags.String("cni-network", "",
             "The name of the pods' CNI network. Policies then take the addresses of this node's pods from the CNI's cache.");
         _cniRanges = _flags.String("cni-network-cidr", "",
@@ -135,7 +136,7 @@ internal sealed class ProxyFlags
             : throw new FlagException($"--node-apiserver-address: \"{_apiServer.Value}\" is not ADDRESS:PORT"),
         MasqueradeAll = _masqueradeAll.Value, PolicyTable = _policies.Value ? _table.Value + PolicySuffix : "",
         NodePortsOnLoopback = _loopback.Value, HasIngress = _ingress.Value,
-        CniNetwork = _cniNetwork.Value, CniRanges = Ranges("cni-network-cidr", _cniRanges.Value),
+        PolicyFile = _policyFile.Value, CniNetwork = _cniNetwork.Value, CniRanges = Ranges("cni-network-cidr", _cniRanges.Value),
         MarkBit = _markBit.Value is >= 0 and <= 31 ? _markBit.Value
             : throw new FlagException("--iptables-masquerade-bit must be from 0 to 31"),
     };

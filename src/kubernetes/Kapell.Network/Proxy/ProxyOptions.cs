@@ -28,6 +28,9 @@ internal sealed record ProxyOptions
     /// <summary>The name of the nftables tables for NetworkPolicies; empty if the proxy does not enforce them.</summary>
     public string PolicyTable { get; init; } = "";
 
+    /// <summary>The file that gets the last script of the <see cref="PolicyTable"/>; empty for none.</summary>
+    public string PolicyFile { get; init; } = "";
+
     /// <summary>The CNI network of this node's pods, from whose cache policies learn addresses early; empty if it is unknown.</summary>
     public string CniNetwork { get; init; } = "";
 
