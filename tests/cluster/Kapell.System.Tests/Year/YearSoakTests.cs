@@ -27,6 +27,7 @@ public sealed class YearSoakTests
     [InlineData("servers=3 workers=1; flip-bit wal server2; flip-bit wal server1; replace server3")]
     [InlineData("servers=3 workers=1; replace server3 + flip-bit wal server2")]
     [InlineData("servers=3 workers=1; replace server3; clock all -2400h")]
+    [InlineData("servers=1 workers=2; cut node2 + lose node2")]
     public Task An_episode_that_few_seeds_draw(string replay) => YearTests.AssertNoFindingAsync(Plan.Parse(replay));
 
     private static int Setting(string name, int usual) => int.Parse(Environment.GetEnvironmentVariable(name) ?? $"{usual}");

@@ -18,6 +18,9 @@ internal sealed class Machine(MachineLab lab, string name, bool isServer, Journa
     /// <summary>True from the owner's decision to remove this machine until it has a new disk. The owner does not start it.</summary>
     public bool IsGivenUp { get; set; }
 
+    /// <summary>True while the machine is dead for good, until it is replaced. An earlier fault on it cannot be undone then.</summary>
+    public bool IsLost { get; set; }
+
     public Shell Shell => lab.On(name);
 
     /// <summary>The difference between this machine's clock and the year's time.</summary>

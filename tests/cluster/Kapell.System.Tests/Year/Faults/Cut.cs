@@ -21,6 +21,9 @@ internal sealed class Cut(string machine) : Step($"cut {machine}", machine)
     {
         await cluster[machine].RunAsync(Drop);
         await meanwhile();
-        await cluster[machine].RunAsync("nft 'add table inet cut; delete table inet cut'"); // A reboot has deleted it already.
+        if (!cluster[machine].IsLost)
+        {
+            await cluster[machine].RunAsync("nft 'add table inet cut; delete table inet cut'"); // A reboot has deleted it already.
+        }
     }
 }

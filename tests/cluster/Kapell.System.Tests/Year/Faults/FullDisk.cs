@@ -18,6 +18,9 @@ internal sealed class FullDisk(string machine) : Step($"fill {machine}", machine
     {
         await cluster[machine].RunAsync(Fill);
         await meanwhile();
-        await cluster[machine].RunAsync("rm /run/lab/disk/ballast");
+        if (!cluster[machine].IsLost)
+        {
+            await cluster[machine].RunAsync("rm /run/lab/disk/ballast");
+        }
     }
 }

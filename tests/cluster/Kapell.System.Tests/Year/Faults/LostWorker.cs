@@ -13,6 +13,7 @@ internal sealed class LostWorker(string worker) : Step($"lose {worker}", worker)
     public override async Task RunAsync(YearCluster cluster, Func<Task> meanwhile)
     {
         await cluster.Lab.LabAsync("kill", worker);
+        cluster[worker].IsLost = true;
         await meanwhile();
         cluster.Chores.Add(() => CheckAndReplaceAsync(cluster));
     }
@@ -25,6 +26,7 @@ internal sealed class LostWorker(string worker) : Step($"lose {worker}", worker)
         await owner.DemandAsync($"kapell status fails while {worker} is dead", () => server.RunAsync($"{isGone} || ! kapell status"));
         await owner.DemandAsync($"{worker} can be removed", () =>
             server.RunAsync($"{isGone} || kapell remove {worker} --abandon-volumes", Owner.CommandSeconds));
+        cluster[worker].IsLost = false;
         await cluster.ReplaceAsync(cluster[worker]);
         await owner.DemandAsync("pods can move to the new worker", () => server.RunAsync(Application.Restart));
     }
