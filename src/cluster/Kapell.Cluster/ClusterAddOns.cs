@@ -100,16 +100,17 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             return error;
         }
 
-        string path = $"/api/v1/namespaces/{ClusterInfo.Key.Namespace}/configmaps/{ClusterInfo.Key.Name}";
-        if (await client.TryReadAsync(path, stopping) is not JsonObject info || info["data"] is not JsonObject data
+        string path = $"/api/v1/namespaces/{ClusterInfo.Key.Namespace}/configmaps";
+        if (await client.TryReadAsync($"{path}/{ClusterInfo.Key.Name}", stopping) is not JsonObject info
+            || info["data"] is not JsonObject data
             || NodeSettings.Read($"{data[NodeSettings.FileName]}")?.WithGuardsOf(options.Disabled, options.SeccompDefault) is not { } newer)
         {
             return null;
         }
 
         data[NodeSettings.FileName] = newer.ToJson();
-        (bool isWritten, string text) = await client.TryReplaceAsync(path, info, stopping);
-        return isWritten ? null : text;
+        (bool isAnswered, string text) = await client.TryReplaceAsync(path, info, stopping);
+        return isAnswered && (string?)JsonNode.Parse(text)?["kind"] != "Status" ? null : text; // A conflict is tried again.
     }
 
     /// <summary>Creates the objects that workers need, on a server that runs no network or storage itself.</summary>
