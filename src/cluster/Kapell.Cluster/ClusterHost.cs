@@ -283,7 +283,8 @@ internal sealed class ClusterHost : IAsyncDisposable
 
         try
         {
-            await new SavedPolicies(_layout.PolicyFile, _layout.PolicyTable).RestoreAsync(new NftProgram(), stopping);
+            SavedPolicies saved = new(_layout.PolicyFile, _layout.PolicyTable);
+            await saved.RestoreAsync(new NftProgram(), HostFacts.MayHavePods(_role.Options.Runs("cni") ? _layout.Bridge : null), stopping);
             return true;
         }
         catch (RulesetException e)

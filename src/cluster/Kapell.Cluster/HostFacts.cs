@@ -18,6 +18,9 @@ internal static class HostFacts
     private static readonly string[] OfContainers = [ClusterLayout.BridgePrefix, ClusterLayout.TunnelPrefix, "veth", "cni", "docker",
         "br-"];
 
+    /// <summary>The prefixes that the CNI's standard plugins, Calico and Cilium give to pods' devices.</summary>
+    private static readonly string[] OfPods = ["veth", "cali", "lxc"];
+
     /// <summary>True in a user namespace, whose root has no capability for the whole machine.</summary>
     private static bool IsInUserNamespace =>
         File.Exists("/proc/self/uid_map") && !File.ReadAllText("/proc/self/uid_map").Contains($"{uint.MaxValue}", StringComparison.Ordinal);
@@ -27,6 +30,15 @@ internal static class HostFacts
     {
         string? line = File.ReadLines("/proc/self/status").FirstOrDefault(l => l.StartsWith("CapEff:", StringComparison.Ordinal));
         return line is not null && (Convert.ToUInt64(line["CapEff:".Length..].Trim(), 16) >> 24 & 1) == 1 && !IsInUserNamespace;
+    }
+
+    /// <summary>True if the machine has the outer end of a container's network device. After a reboot it has none.</summary>
+    /// <param name="bridge">The bridge without which those devices are of other programs; null under another CNI.</param>
+    public static bool MayHavePods(string? bridge)
+    {
+        string[] devices = [.. NetworkInterface.GetAllNetworkInterfaces().Select(static device => device.Name)];
+        return (bridge is null || devices.Contains(bridge))
+            && devices.Any(static device => OfPods.Any(prefix => device.StartsWith(prefix, StringComparison.Ordinal)));
     }
 
     /// <summary>The first address of an interface that is up and not a container device, or else the fallback.</summary>

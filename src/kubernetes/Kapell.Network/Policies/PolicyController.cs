@@ -91,6 +91,7 @@ internal sealed class PolicyController : IReconciler<string>
         await Task.WhenAll(informers.OfType<Informer>().Select(i => i.WaitForSyncAsync(stopping)));
         using CniCache? sandboxes = CniNetwork.Length > 0 ? new CniCache(CniNetwork, LocalRanges, () => _queue.Add("")) : null;
         _sandboxes = sandboxes;
+        _check.Written(Saved?.Tables() ?? []);
         _queue.Add("");
         await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
     }
@@ -147,17 +148,16 @@ internal sealed class PolicyController : IReconciler<string>
         }
 
         _lacksIpv6 = lacksIpv6;
-        string[] scripts = [.. _families.Select(Script)];
-        string script = string.Concat(scripts);
-        bool isDamaged = await _check.IsDamagedAsync(cancellation);
+        bool isDamaged = await IsDamagedAsync(cancellation);
         if (isDamaged)
         {
             Log.RulesDamaged(_log, _table);
-            _wasDamaged = true;
-            scripts = [.. _families.Select(Script)];
-            script = string.Concat(scripts);
         }
 
+        // The kernel's table also tells of damage that an earlier process, or the start of this one, has repaired.
+        _wasDamaged |= isDamaged || _check.Found(PolicyRules.TrustReplies);
+        string[] scripts = [.. _families.Select(Script)];
+        string script = string.Concat(scripts);
         if (script != _written || isDamaged)
         {
             Save(script);
@@ -200,10 +200,28 @@ internal sealed class PolicyController : IReconciler<string>
                 Save(_written);
             }
 
-            string held = LocalRanges.Count > 0 ? ", and new pods may have no network" : "";
-            HungCalls.Report(_table, $"changes of network policies are not enforced{held}, because nft fails: {e.Message}");
+            Report(e);
             throw;
         }
+    }
+
+    private async Task<bool> IsDamagedAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            return await _check.IsDamagedAsync(cancellation);
+        }
+        catch (RulesetException e)
+        {
+            Report(e);
+            throw;
+        }
+    }
+
+    private void Report(RulesetException failure)
+    {
+        string held = LocalRanges.Count > 0 ? ", and new pods may have no network" : "";
+        HungCalls.Report(_table, $"changes of network policies are not enforced{held}, because nft fails: {failure.Message}");
     }
 
     private void WarnOfOpenDns(IEnumerable<KubeObject> policies)

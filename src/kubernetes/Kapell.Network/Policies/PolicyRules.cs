@@ -14,6 +14,14 @@ namespace Kapell.Network.Policies;
 internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
 {
+    /// <summary>The rule that lets an open connection pass, whatever the policies say now.</summary>
+    public const string TrustOpen = "ct state established,related accept";
+
+    /// <summary>The rule that replaces <see cref="TrustOpen"/> if <see cref="JudgesOpenConnections"/>, as nft lists it.</summary>
+    public const string TrustReplies = "ct direction reply accept";
+
+    public const string JudgeOpen = $"ct state related accept\n{TrustReplies}";
+
     private const string Forward = "chain forward { type filter hook forward priority filter; policy accept;\n";
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
     private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its definition
@@ -92,7 +100,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
 
         // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
         // probes always arrive.
-        string open = JudgesOpenConnections ? "ct state related accept\nct direction reply accept" : "ct state established,related accept";
+        string open = JudgesOpenConnections ? JudgeOpen : TrustOpen;
         return text.Append($"{Forward}{newcomers}{open}\n")
             .Append($"{(isV6 ? OnLink() : "")}{Ip} saddr . {Ip} daddr @own accept\n")
             .Append($"{Ip} saddr vmap @outgoing\n{Ip} daddr vmap @incoming\n}}\n}}\n").ToString();

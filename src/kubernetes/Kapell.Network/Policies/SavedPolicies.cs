@@ -10,6 +10,8 @@ namespace Kapell.Network.Policies;
 /// </summary>
 internal sealed class SavedPolicies(string file, string table)
 {
+    private static readonly string[] Families = ["ip", "ip6"];
+
     /// <param name="script">Null if there is no table.</param>
     public void Save(string? script)
     {
@@ -23,30 +25,41 @@ internal sealed class SavedPolicies(string file, string table)
         }
     }
 
-    /// <summary>Applies the script, unless the kernel has the table.</summary>
-    /// <exception cref="RulesetException">nft has failed.</exception>
-    public async Task RestoreAsync(IRuleset ruleset, CancellationToken cancellation)
+    /// <summary>The tables that the script creates, with their address families.</summary>
+    public (string Family, string Table)[] Tables()
     {
         string script = Read();
-        foreach (string family in ((string[])["ip", "ip6"]).Where(f => script.Contains($"table {f} {table} {{", StringComparison.Ordinal)))
+        return [.. Families.Where(f => script.Contains($"table {f} {table} {{", StringComparison.Ordinal)).Select(f => (f, table))];
+    }
+
+    /// <summary>Applies the script, unless the kernel has the table.</summary>
+    /// <param name="hasPods">True if pods may have opened connections without the rules. The rules then apply to those too.</param>
+    /// <exception cref="RulesetException">nft has failed.</exception>
+    public async Task RestoreAsync(IRuleset ruleset, bool hasPods, CancellationToken cancellation)
+    {
+        foreach ((string family, _) in Tables())
         {
             if ((await ruleset.ReadAsync(family, table, cancellation)).Length == 0)
             {
-                await ApplyLatestAsync(script, ruleset, cancellation);
+                await ApplyLatestAsync(ruleset, hasPods, cancellation);
                 return;
             }
         }
     }
 
     /// <summary>A controller that has started meanwhile saves its script first. An outdated one would hold new pods for good.</summary>
-    private async Task ApplyLatestAsync(string script, IRuleset ruleset, CancellationToken cancellation)
+    private async Task ApplyLatestAsync(IRuleset ruleset, bool hasPods, CancellationToken cancellation)
     {
-        await ruleset.ApplyAsync(script, cancellation);
-        for (string latest = Read(); latest != script; (script, latest) = (latest, Read()))
+        (string unwanted, string wanted) = hasPods
+            ? (PolicyRules.TrustOpen, PolicyRules.JudgeOpen)
+            : (PolicyRules.JudgeOpen, PolicyRules.TrustOpen);
+        string applied = "";
+        for (string latest = Read(); latest != applied; (applied, latest) = (latest, Read()))
         {
             // Each script begins the part of a family by deleting its table.
-            IEnumerable<string> deletions = script.Split('\n').Where(static line => line.Split(' ') is ["add" or "delete", "table", _, _]);
-            await ruleset.ApplyAsync(latest.Length > 0 ? latest : string.Join('\n', deletions) + "\n", cancellation);
+            IEnumerable<string> deletions = applied.Split('\n').Where(static line => line.Split(' ') is ["add" or "delete", "table", _, _]);
+            string script = latest.Length > 0 ? latest : string.Join('\n', deletions) + "\n";
+            await ruleset.ApplyAsync(script.Replace(unwanted, wanted, StringComparison.Ordinal), cancellation);
         }
     }
 

@@ -11,6 +11,9 @@ internal sealed class TableCheck(IRuleset ruleset)
     /// <summary>The tables that must exist, with their address families.</summary>
     public IReadOnlyList<(string Family, string Table)> Tables { get; private set; } = [];
 
+    /// <summary>True if the last check found this text in the tables.</summary>
+    public bool Found(string text) => _known?.Contains(text, StringComparison.Ordinal) == true;
+
     /// <summary>Records that the tables were just written, so that the next listing becomes the baseline.</summary>
     public void Written(IReadOnlyList<(string Family, string Table)> tables)
     {

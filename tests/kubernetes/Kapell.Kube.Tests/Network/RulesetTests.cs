@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using Kapell.Network.Policies;
 using Kapell.Network.Proxy;
 using Xunit;
 
@@ -11,6 +12,24 @@ public sealed class RulesetTests
     private readonly FakeRuleset _kernel = new();
 
     private static CancellationToken Stop => TestContext.Current.CancellationToken;
+
+    [Theory]
+    [InlineData(PolicyRules.TrustOpen, true, PolicyRules.JudgeOpen)]
+    [InlineData(PolicyRules.JudgeOpen, true, PolicyRules.JudgeOpen)]
+    [InlineData(PolicyRules.JudgeOpen, false, PolicyRules.TrustOpen)]
+    public async Task Saved_policies_judge_the_connections_that_pods_have_opened_without_them(string saved, bool hasPods, string restored)
+    {
+        static string Script(string rule) => $"table ip guard {{\nchain forward {{\n{rule}\n}}\n}}\n";
+        SavedPolicies policies = new(Path.GetTempFileName(), "guard");
+        policies.Save(Script(saved));
+
+        await policies.RestoreAsync(_kernel, hasPods, Stop);
+        _kernel.Tables["ip guard"] = Script(restored);
+        await policies.RestoreAsync(_kernel, hasPods, Stop);
+        policies.Save(null);
+
+        Assert.Equal([Script(restored)], _kernel.Applied);
+    }
 
     [Fact]
     public async Task A_kernel_without_fib_for_IPv6_gets_no_rules_for_IPv6()
@@ -79,7 +98,13 @@ public sealed class RulesetTests
 
         public Dictionary<string, string> Tables { get; } = [];
 
-        public Task ApplyAsync(string commands, CancellationToken cancellation) => Task.CompletedTask;
+        public List<string> Applied { get; } = [];
+
+        public Task ApplyAsync(string commands, CancellationToken cancellation)
+        {
+            Applied.Add(commands);
+            return Task.CompletedTask;
+        }
 
         public Task<bool> IsAcceptedAsync(string commands, CancellationToken cancellation) =>
             Task.FromResult(!commands.Contains(Refuses, StringComparison.Ordinal));
