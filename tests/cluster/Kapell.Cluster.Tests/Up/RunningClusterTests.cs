@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
 using Kapell.Testing;
 using Xunit;
@@ -55,6 +56,33 @@ public sealed class RunningClusterTests : IDisposable
             static s => s["endpoints"]!.ToJsonString().Contains("192.0.2.9", StringComparison.Ordinal));
         await stop.CancelAsync();
         await waiting;
+    }
+
+    [Fact]
+    public async Task A_server_that_switches_a_guard_on_after_an_invitation_tells_its_workers()
+    {
+        using Ports ports = new(4);
+        ClusterLayout layout = new(_folder.FullName);
+        ClusterOptions options = new()
+        {
+            DataDir = layout.DataDir, NodeName = "one", BindAddress = "127.0.0.1", Durable = false, ReadyTimeout = TimeSpan.FromMinutes(1),
+            Disabled = ClusterOptions.Parts, SeccompDefault = false,
+            SecurePort = ports.Numbers[0], EtcdPort = ports.Numbers[1], EtcdPeerPort = ports.Numbers[2], KubeletPort = ports.Numbers[3],
+        };
+        await using (ClusterHost first = new(options, new BridgedNodes(options, _clock), _clock, TextWriter.Null))
+        {
+            await first.StartAsync(None);
+            NodeSettings settings = new() { ClusterCidr = "a", ServiceCidr = "b", Disabled = [], SeccompDefault = false };
+            await new Invitation(layout, options.SecurePort, settings, _clock).MakeAsync(null, TimeSpan.FromHours(1), None);
+        }
+
+        options = options with { SeccompDefault = true };
+        await using ClusterHost second = new(options, new BridgedNodes(options, _clock), _clock, TextWriter.Null);
+        await second.StartAsync(None);
+
+        using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
+        JsonNode? info = await client.TryReadAsync("/api/v1/namespaces/kube-public/configmaps/cluster-info", None);
+        Assert.True(NodeSettings.Read($"{info?["data"]?[NodeSettings.FileName]}")?.SeccompDefault);
     }
 
     /// <summary>Advances the clock until the condition holds. The cluster checks its machine every ten seconds.</summary>
