@@ -23,7 +23,8 @@ internal sealed class ServerStatus(TestProcess.Outcome outcome)
     /// <summary>The first command of each <c>next:</c> line of a failing item. An earlier release marks no item as healthy.</summary>
     public IEnumerable<string> Advice => _report.Items("items").Where(item => !IsHealthy && !item.Bool("healthy"))
         .SelectMany(static item => Regex.Matches(item.Text("text"), "(?m)^  next: ((kapell|kubectl) .*?)(; |$)"))
-        .Select(static next => next.Groups[1].Value.Trim());
+        .Select(static next => next.Groups[1].Value.Trim())
+        .Where(static command => !command.StartsWith("kapell status", StringComparison.Ordinal)); // A look mends nothing.
 
     public static async Task<ServerStatus> ReadAsync(Shell server) => new(await server.TryAsync("kapell status -o json"));
 
