@@ -25,6 +25,8 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
     private readonly Informer _volumes;
     private readonly Informer _classes;
     private readonly Informer _nodes;
+    private readonly Informer _pods;
+    private readonly StrandedClaims _stranded;
     private readonly VolumePhases _phases;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
@@ -40,6 +42,8 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         _volumes = context.Informers.For(Resources.PersistentVolumes);
         _classes = context.Informers.For(Resources.StorageClasses);
         _nodes = context.Informers.For(Resources.Nodes);
+        _pods = context.Informers.For(Resources.Pods);
+        _stranded = new StrandedClaims(_claims, _nodes, _pods, key => _queue.Add(key));
         _phases = new VolumePhases(_client, _claims, _events);
         _volumes.AddIndex(ClaimIndex, static v => v.Spec.Get("claimRef").Text("uid") is { Length: > 0 } uid ? [uid] : []);
         _claims.AddIndex(VolumeIndex, static c => [c.Spec.Text("volumeName")]);
@@ -68,7 +72,8 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
     public static IController Create(ControllerContext context)
     {
         VolumeBinder c = new(context);
-        return new QueueController<ObjectKey>(c, c._queue, 1, [c._claims, c._volumes, c._classes, c._nodes], context.LogFor(c.Name));
+        Informer[] caches = [c._claims, c._volumes, c._classes, c._nodes, c._pods];
+        return new QueueController<ObjectKey>(c, c._queue, 1, caches, context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
@@ -167,6 +172,11 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         else if (isDelayed && chosen.Length == 0)
         {
             _events.Normal(claim, "WaitForFirstConsumer", "waiting for first consumer to be created before binding");
+        }
+        else if (isDelayed && _stranded.Contains(claim))
+        {
+            await _client.UpdateAsync(Resources.PersistentVolumeClaims, claim.Key, StrandedClaims.Released(claim), cancellation);
+            _events.Warning(claim, "ProvisioningFailed", $"the node {chosen} is down or gone, so the scheduler chooses again");
         }
         else
         {
