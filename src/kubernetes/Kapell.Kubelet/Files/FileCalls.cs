@@ -45,6 +45,9 @@ internal static partial class FileCalls
     /// <summary>Opens an entry with O_PATH, only to refer to it or stat it. A symlink is opened itself, not followed.</summary>
     public static SafeFileHandle OpenName(SafeFileHandle parent, byte[] name) => OpenAt(parent, name, PathOnly | NoFollow | CloseOnExec, 0);
 
+    /// <summary>The same, but follows a link, such as a descriptor's in /proc.</summary>
+    public static SafeFileHandle OpenTarget(SafeFileHandle parent, byte[] name) => OpenAt(parent, name, PathOnly | CloseOnExec, 0);
+
     public static SafeFileHandle CreateFile(SafeFileHandle parent, byte[] name) =>
         OpenAt(parent, name, WriteOnly | CreateNew | NoFollow | CloseOnExec, 0x180); // 0600
 

@@ -46,6 +46,7 @@ internal sealed class ClaimOverruns(
     private readonly LastRoomWatch _lastRoom = new(lastRoom);
     private (long Available, long At) _lastLook;
     private bool _countsInodes;
+    private UnlinkedScan? _unlinked;
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
     /// <exception cref="VolumeException">The pod has not started, and its predecessor was stopped for this volume.</exception>
@@ -196,15 +197,16 @@ internal sealed class ClaimOverruns(
             known = null; // Bytes and inodes cannot be compared.
         }
 
-        if (known is not null && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses
-            && disk.AvailableBytes >= known.Last.Available / 8 * 7)
+        if (known is not null && IsRecent(known.Last, disk))
         {
             return known;
         }
 
-        long began = time.GetTimestamp();
         using OpenFolder open = OpenFolder.Open(folder);
-        (long bytes, long inodes) = open.Used();
+        (long Bytes, long Inodes) deleted = FindUnlinked(folder, disk).UsedIn(open);
+        long began = time.GetTimestamp();
+        (long Bytes, long Inodes) named = open.Used();
+        (long bytes, long inodes) = (named.Bytes + deleted.Bytes, named.Inodes + deleted.Inodes);
         Sample now = new(inodes * disk.BytesPerInode ?? bytes, disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began))
         {
             Files = disk.BytesPerInode is null ? null : inodes,
@@ -217,6 +219,24 @@ internal sealed class ClaimOverruns(
         _growths[folder] = haveOthersTakenMore || isWindowOver ? new Growth(now, now, now) : growth;
         return growth;
     }
+
+    private bool IsRecent(Sample sample, Room disk) =>
+        time.GetElapsedTime(sample.At) < sample.Took * WalkPauses && disk.AvailableBytes >= sample.Available / 8 * 7;
+
+    /// <summary>One scan serves all volumes, because it looks at every process.</summary>
+    private UnlinkedFiles FindUnlinked(string folder, Room disk)
+    {
+        if (_unlinked is not { } scan || !IsRecent(scan.Sample, disk))
+        {
+            long began = time.GetTimestamp();
+            UnlinkedFiles files = UnlinkedFiles.Scan(folder);
+            _unlinked = scan = new(files, new Sample(0, disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began)));
+        }
+
+        return scan.Files;
+    }
+
+    private sealed record UnlinkedScan(UnlinkedFiles Files, Sample Sample);
 
     /// <param name="Name">The claim's namespace and name.</param>
     private sealed record Claim(string Name, string Folder, long Bytes);

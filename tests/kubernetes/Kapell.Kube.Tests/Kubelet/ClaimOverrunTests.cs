@@ -200,6 +200,23 @@ public sealed class ClaimOverrunTests : IDisposable
         Assert.Null(Find());
     }
 
+    [Theory]
+    [InlineData("pvc-runaway/log", "furthest")]
+    [InlineData("elsewhere/pvc-runaway/log", null)]
+    public void A_deleted_file_that_is_still_open_counts_for_its_volume(string file, string? stopped)
+    {
+        _disk = _disk with { AvailableBytes = 6 * MiB };
+        _folder.Write(file, "");
+        using FileStream log = File.OpenWrite(_folder[file]);
+        File.Delete(log.Name);
+        Assert.Null(Find());
+
+        log.Write(new byte[4 * MiB]);
+        Take(4);
+
+        Assert.Equal(stopped, Find()?.PodUids.Single());
+    }
+
     [Fact]
     public void A_volume_that_cannot_be_measured_hides_no_other()
     {
