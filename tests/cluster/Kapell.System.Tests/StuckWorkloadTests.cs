@@ -54,6 +54,15 @@ public sealed class StuckWorkloadTests
             """);
         await server.UntilRefusesAsync("tuned is down, because each of its new pods fails at once: .*somaxconn", "kapell status");
         await server.RunAsync("kubectl delete statefulset tuned");
+
+        await server.ApplyAsync(Workload("Deployment", "site", $"containers: [{{{Sleeper}}}]", "strategy: {type: Recreate}, "));
+        await server.RunAsync("""
+            set -e
+            kubectl rollout status deployment/site
+            kubectl create quota sets --hard count/replicasets.apps=1
+            sleep 6; kubectl rollout restart deployment/site
+            """);
+        await server.UntilRefusesAsync("site is down, because its pods are refused: .*exceeded quota: sets", "kapell status");
     }
 
     private static async Task WorkloadsThatCannotComeBackAreNamedAsync(Shell server)

@@ -154,7 +154,12 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         bool IsLasting(DateTimeOffset? since) => IsLongAgo(since) && IsWellAfter(since, BirthOf(owner));
         if (workload.Kind is "Deployment" or "ReplicaSet")
         {
-            JsonElement failure = owner.Condition("ReplicaFailure");
+            JsonElement failure = owner.Condition("ReplicaFailure"), progress = owner.Condition("Progressing");
+            if (progress.Text("reason") == "ReplicaSetCreateError" && IsLasting(TimeOf(progress, "lastTransitionTime")))
+            {
+                return progress.Text("message");
+            }
+
             return failure.Text("status") == "True" && IsLasting(TimeOf(failure, "lastTransitionTime")) ? failure.Text("message") : null;
         }
 
