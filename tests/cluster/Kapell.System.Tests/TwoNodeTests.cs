@@ -304,7 +304,8 @@ public sealed class TwoNodeTests
         await server.UntilAsync("^1 true ", Run);
         string id = (await server.RunAsync(Run)).Trim().Split('/')[^1];
         await node.RunAsync($"""
-            cd /var/lib/kapell/containerd; rm -r root/io.containerd.grpc.v1.cri/containers/{id}; kill -KILL $(head -1 containerd.pid)
+            cd /var/lib/kapell/containerd; rm -r config.toml root/io.containerd.grpc.v1.cri/containers/{id}
+            kill -KILL $(head -1 containerd.pid)
             """);
         await server.UntilAsync("^2 true ", Run);
     }

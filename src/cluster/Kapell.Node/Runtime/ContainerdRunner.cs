@@ -59,14 +59,19 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
 
         ContainerdConfig wanted = new(layout, programs, settings);
+        string config = wanted.Toml();
         Task RestartAsync(CancellationToken token)
         {
             DiskSpace.ReleaseRuntimeReserveIfFull(layout, hasPods: static () => true); // or containerd would drop its containers
+            if (new FileInfo(ConfigFile) is not { Exists: true, Length: > 0 })
+            {
+                UnsyncedFile.Replace(ConfigFile, Encoding.UTF8.GetBytes(config));
+            }
+
             return LaunchAsync(programs.Containerd, wanted.Variables, token);
         }
 
         DaemonWatch watch = new(_daemon, AnswersAsync, RestartAsync, time, output);
-        string config = wanted.Toml();
         bool sameConfig = File.Exists(ConfigFile) && await File.ReadAllTextAsync(ConfigFile, stopping) == config;
         if (FindRunning() is { } pid)
         {
