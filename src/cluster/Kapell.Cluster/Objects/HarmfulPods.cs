@@ -66,6 +66,15 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
                     VisibleText.Line($"the claim {claim.Key} was deleted, and loses its volume as soon as the pod {user.Name} ends"),
                     VisibleText.Line(StepsToKeep(claim, KubeTime.Format(now))));
             }
+            else if (claim.Status.Text("phase") == "Lost"
+                && Array.Find(_running, pod => pod.Namespace == claim.Namespace && ClaimsOf(pod).Contains(claim.Name)) is { } writer)
+            {
+                yield return new(
+                    VisibleText.Line($"the claim {claim.Key} has lost its PersistentVolume. Its files get no copies, "
+                        + $"and the pod {writer.Name} cannot be replaced"),
+                    VisibleText.Line("with a TIME before that deletion: "
+                        + $"kapell restore --at TIME --only {claim.Namespace}/pvc/{claim.Name}"));
+            }
         }
     }
 

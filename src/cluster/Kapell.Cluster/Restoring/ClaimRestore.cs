@@ -64,13 +64,7 @@ internal sealed class ClaimRestore(
             return "";
         }
 
-        JsonObject reference = new()
-        {
-            ["apiVersion"] = "v1",
-            ["kind"] = "PersistentVolumeClaim",
-            ["namespace"] = backup.Namespace.Name,
-            ["name"] = claim["metadata"].Text("name"),
-        };
+        JsonObject reference = ReferenceTo(claim["metadata"].Text("name"));
         KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping);
         if (saved is not null && OtherClaimOf(saved, reference) is { } owner)
         {
@@ -85,28 +79,7 @@ internal sealed class ClaimRestore(
             return refilled ?? $"with its volume {key.Name}, which still exists";
         }
 
-        if (saved is null)
-        {
-            return MakeEmpty(claim, key.Name);
-        }
-
-        saved = await Kept.FollowMoveAsync(saved, stopping);
-        if (!AllowsMixed)
-        {
-            await Kept.RefuseMixedAsync(saved, stopping);
-        }
-
-        JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
-        volume.ObjectOrNew("spec")["claimRef"] = reference;
-        string? note = !VolumeRelocation.IsLocalPath(saved) ? null
-            : await TryReturnAsync(saved, stopping) ?? await TryMoveHereAsync(saved, volume.ObjectOrNew("spec"), stopping);
-        if (note is null && IsDeletedWithClaim(saved))
-        {
-            return MakeEmpty(claim, key.Name);
-        }
-
-        await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
-        return note ?? $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
+        return (saved is null ? null : await TryCreateAsync(saved, reference, stopping)) ?? MakeEmpty(claim, key.Name);
     }
 
     public bool IsSaved(string volume) => files.IsSaved(volume);
@@ -165,7 +138,7 @@ internal sealed class ClaimRestore(
             && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, WantedDeletion.Last, stopping));
     }
 
-    /// <summary>Brings back the lost files of a claim that exists.</summary>
+    /// <summary>Brings back the lost files or the deleted volume of a claim that exists.</summary>
     /// <returns>What was done; null if nothing is lost.</returns>
     /// <exception cref="UpException">The files are lost and not in the backup, or the claim's node cannot be asked.</exception>
     public async Task<string?> MendAsync(KubeObject claim, CancellationToken stopping)
@@ -176,8 +149,82 @@ internal sealed class ClaimRestore(
             return null;
         }
 
-        KubeObject? volume = await BackupObjects.FindAsync(live, Resources.PersistentVolumes, new ObjectKey("", name), stopping);
-        return volume is null ? null : await RefillAsync(volume, stopping);
+        ObjectKey key = new("", name);
+        KubeObject? volume = await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping);
+        string? bound = claim.Status.Text("phase") == "Lost" ? await BindAgainAsync(claim, volume, stopping) : null;
+        return (volume is null ? null : await RefillAsync(volume, stopping)) ?? bound;
+    }
+
+    /// <param name="volume">The volume that the lost claim names, if somebody has created it anew.</param>
+    private async Task<string?> BindAgainAsync(KubeObject claim, KubeObject? volume, CancellationToken stopping)
+    {
+        ObjectKey key = new("", claim.Spec.Text("volumeName"));
+        JsonObject reference = ReferenceTo(claim.Name);
+        reference["uid"] = claim.Uid;
+        if ((volume ?? await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping)) is not { } known
+            || !known.Spec.Get("claimRef").Has("name") || OtherClaimOf(known, reference) is not null)
+        {
+            return null;
+        }
+
+        if (volume is not null)
+        {
+            if (volume.Spec.Get("claimRef").Text("uid").Length > 0)
+            {
+                return null;
+            }
+
+            JsonObject patch = new()
+            {
+                ["metadata"] = new JsonObject { ["resourceVersion"] = volume.ResourceVersion },
+                ["spec"] = new JsonObject { ["claimRef"] = reference },
+            };
+            await live.PatchAsync(Resources.PersistentVolumes, key, PatchKind.Merge, patch, Options, stopping);
+            return $"it is bound again to its volume {key.Name}";
+        }
+
+        if (!VolumeRelocation.IsLocalPath(known) || LocalClaims.Of(known) is not { } local
+            || await Kept.FindPresentAsync(local, stopping) is not { } home)
+        {
+            return await TryCreateAsync(known, reference, stopping) is { } note ? $"it is bound again, {note}" : null;
+        }
+
+        JsonObject fresh = ObjectRestore.Fresh(known.ToNode()), spec = fresh.ObjectOrNew("spec");
+        (spec["claimRef"], spec["nodeAffinity"]) = (reference, VolumeHold.Affinity(home, hold: null));
+        fresh.Object("metadata", "annotations")?.Remove(VolumeHold.OldCopy);
+        await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), fresh, Options, stopping);
+        return $"it is bound again, with the files that are still on {home}";
+    }
+
+    private JsonObject ReferenceTo(string claim) => new()
+    {
+        ["apiVersion"] = "v1",
+        ["kind"] = "PersistentVolumeClaim",
+        ["namespace"] = backup.Namespace.Name,
+        ["name"] = claim,
+    };
+
+    /// <summary>Creates a saved volume again, with its files.</summary>
+    /// <returns>Where the files come from; null if they are lost.</returns>
+    private async Task<string?> TryCreateAsync(KubeObject saved, JsonObject reference, CancellationToken stopping)
+    {
+        saved = await Kept.FollowMoveAsync(saved, stopping);
+        if (!AllowsMixed)
+        {
+            await Kept.RefuseMixedAsync(saved, stopping);
+        }
+
+        JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
+        volume.ObjectOrNew("spec")["claimRef"] = reference;
+        string? note = !VolumeRelocation.IsLocalPath(saved) ? null
+            : await TryReturnAsync(saved, stopping) ?? await TryMoveHereAsync(saved, volume.ObjectOrNew("spec"), stopping);
+        if (note is null && IsDeletedWithClaim(saved))
+        {
+            return null;
+        }
+
+        await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
+        return note ?? $"with its volume {saved.Name}, whose storage is not in the backup and must still exist";
     }
 
     private async Task<bool> ExistsAsync(KubeObject volume, CancellationToken stopping) =>

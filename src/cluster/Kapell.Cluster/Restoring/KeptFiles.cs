@@ -168,6 +168,42 @@ internal sealed class KeptFiles(
         }
     }
 
+    /// <summary>Finds the node with the files of a claim that has outlived its volume. The claim may have moved since the backup.</summary>
+    /// <returns>Null if no node has any.</returns>
+    /// <exception cref="UpException">The node that should have them does not answer.</exception>
+    public async Task<string?> FindPresentAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        async Task<bool> HasFilesAsync(string place) => VolumeContent.Files
+            == (place == node ? files.Look(claim.Volume) : await nodes.LookAsync(claim with { Node = place }, stopping));
+
+        ObjectKey key = ClaimGroup.KeyOf(claim.Name);
+        string? user = (await live.ListAsync(Resources.Pods, key.Namespace, stopping)).Items
+            .Where(pod => pod.Status.Text("phase") == "Running" && PodReferences.ClaimsOf(pod).Contains(key.Name))
+            .Select(static pod => pod.Spec.Text("nodeName")).FirstOrDefault();
+        IEnumerable<string> all = (await live.ListAsync(Resources.Nodes, "", stopping)).Items.Select(static one => one.Name);
+        string expected = user ?? claim.Node;
+        foreach (string place in all.Union([node]).OrderBy(place => place != expected))
+        {
+            try
+            {
+                if (await HasFilesAsync(place) || place == user)
+                {
+                    return place;
+                }
+            }
+            catch (Exception e) when (Polling.IsTransient(e, stopping))
+            {
+                if (place == expected)
+                {
+                    throw new UpException($"{place} may have its newest files, and does not answer: {Polling.Reason(e)}",
+                        $"start {place}; if it is lost, kapell remove {place}");
+                }
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>Finds the first kept folder that a volume's files would cost.</summary>
     public async Task<WriteLimit?> FindLimitAsync(LocalClaim claim, CancellationToken stopping)
     {
