@@ -138,7 +138,13 @@ internal static class BackupCommand
         }
 
         using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
-        string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
+        string NextName() => Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow()));
+        if (named is null && File.Exists(NextName()))
+        {
+            await time.DelayAsync(TimeSpan.FromSeconds(1), stopping); // The backup of this second may have volumes that this one lacks.
+        }
+
+        string file = Path.GetFullPath(named ?? NextName());
 
         // The server takes this backup for its next periodic one, so it needs the same claims.
         using KubeClient hasty = new(client.Config with { Timeout = TimeSpan.FromSeconds(10) }, time);

@@ -262,7 +262,7 @@ internal static class RestoreCommand
 
         BackupSource.WarnOfLostKeys(facts, output);
         NameClaimsLeftOut(result.LeftOut, files, output);
-        string ofVolumes = result.LeftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
+        string ofVolumes = result.LeftOut.Length == 0 && !files.Failed.Any(files.Has) ? ", with volumes" : ", without the volumes above";
         output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
             + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {result.Epoch}\n"
             + $"  next: kapell up {NamedCluster.FlagOf(layout)}{(facts.Parts.Contains(DataPart.Consul) ? " --consul" : "")}"
@@ -277,7 +277,9 @@ internal static class RestoreCommand
         if (at is null && (isOfBucket || File.Exists(file + BackupLog.Ending)))
         {
             string later = isOfBucket ? "the bucket may have later changes and files" : "the backup has a log of later changes";
-            output.WriteLine($"  {later}; for those, move {layout.Etcd} away and restore with --at now");
+            bool isOwn = options.IsInPlace && Path.GetDirectoryName(Path.GetFullPath(file)) == layout.Backups;
+            output.WriteLine($"  {later}; for those, move {layout.Etcd} away and restore with --at now"
+                + (isOwn ? " and no FILE, which also takes the volumes' latest files back" : ""));
         }
 
         if (BackupSource.UrlOf(options.Source) is { } copy && !options.IsCopy)
@@ -290,6 +292,8 @@ internal static class RestoreCommand
         {
             throw new UpException("the cluster is restored, but without the volumes above",
                 "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup"
+                    + (files.Failed.Any(files.Has) ? ", and kapell volumes restore replaces the files of a claim that has some" : "")
+                    + (files.HasLocalFault ? $". Or remove the cause, move {layout.Etcd} away, and restore again" : "")
                     + (isOfBucket && files.HasLocalFault ? $". If room is short, add --{DownloadFolder.Flag} with another disk" : ""));
         }
     }

@@ -264,7 +264,12 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl exec db-0 -- sh -c 'echo unsaved >/rows/mark'");
         await lab.SignalAsync("server", "KILL");
 
-        await server.SaysAsync("the pods are stopped", Restore + " $(ls /var/lib/kapell/backups/*.backup | tail -1)");
+        const string Newest = " $(ls /var/lib/kapell/backups/*.backup | tail -1)";
+        await server.RunAsync("cd $(dirname /var/lib/kapell/volumes/*/mark) && mkdir share && mount -t tmpfs share share");
+        await server.RefusesAsync("(?s)the pods are stopped.*share is a mount point.*both keep their files", Restore + Newest);
+        await server.RunAsync("umount /var/lib/kapell/volumes/pvc-*/share");
+
+        await server.RunAsync(Restore + Newest);
         await server.RunAsync("! pgrep -f '^sh -c trap exit' && ! ls /var/lib/kapell/volumes/*/mark");
         await server.SaysAsync("has the files again", Restore + " --at now");
 

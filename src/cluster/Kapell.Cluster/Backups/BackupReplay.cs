@@ -52,9 +52,22 @@ internal static class BackupReplay
     public static IReadOnlyList<LocalClaim> Claims(string snapshot)
     {
         using SnapshotEditor store = new(new FileDisk(), snapshot);
-        return [.. store.Range(VolumeRelocation.Prefix, EtcdRange.EndOfPrefix(VolumeRelocation.Prefix))
-            .Where(static e => e.Value is [(byte)'{', ..])
-            .Select(static e => LocalClaims.Of(new KubeObject(e.Value))).OfType<LocalClaim>()];
+        return [.. ObjectsAt(store, VolumeRelocation.Prefix).Select(LocalClaims.Of).OfType<LocalClaim>()];
+    }
+
+    /// <summary>The other claims that pods use together with one of a snapshot's <see cref="Claims"/>.</summary>
+    public static LocalClaim[] CompanionsOf(string snapshot, LocalClaim claim)
+    {
+        using SnapshotEditor store = new(new FileDisk(), snapshot);
+
+        // A released volume may still name a claim that was created anew.
+        LocalClaim[] bound = [.. ObjectsAt(store, VolumeRelocation.Prefix).Where(static volume => volume.Status.Text("phase") == "Bound")
+            .Select(LocalClaims.Of).OfType<LocalClaim>()];
+        string space = ClaimGroup.KeyOf(claim.Name).Namespace;
+        IReadOnlyList<KubeObject> List(GroupVersionResource kind) =>
+            ObjectsAt(store, Encoding.UTF8.GetBytes($"/registry/{kind.Resource}/{space}/"));
+        ClaimUsers users = ClaimUsers.Among(ClaimUsers.Kinds.ToDictionary(static k => k, List), space, bound.Select(static c => c.Name));
+        return bound.Contains(claim) ? [.. ClaimGroup.Of(claim, bound, users).Claims.Except([claim])] : [];
     }
 
     /// <summary>The SHA-256 of each object in a snapshot, by its key in Latin-1.</summary>
@@ -64,4 +77,8 @@ internal static class BackupReplay
         return store.Range(BackupLogWriter.Registry, EtcdRange.EndOfPrefix(BackupLogWriter.Registry))
             .ToDictionary(static e => Encoding.Latin1.GetString(e.Key), static e => SHA256.HashData(e.Value));
     }
+
+    private static KubeObject[] ObjectsAt(SnapshotEditor store, ReadOnlySpan<byte> prefix) =>
+        [.. store.Range(prefix, EtcdRange.EndOfPrefix(prefix)).Where(static e => e.Value is [(byte)'{', ..])
+            .Select(static e => new KubeObject(e.Value))];
 }

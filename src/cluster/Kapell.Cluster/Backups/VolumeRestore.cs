@@ -5,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
+using Kapell.Storage;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -76,6 +77,13 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
     /// <summary>True if the folder has files of a volume.</summary>
     public bool Has(string volume) => VolumeFolder.HasFiles(Path.Combine(folder, volume));
+
+    /// <summary>Counts a volume as failed, after the caller has undone its restore.</summary>
+    public void Withdraw(string volume, string reason)
+    {
+        Warnings.RemoveAll(line => line.Contains($"the volume {volume} ", StringComparison.Ordinal));
+        Fail(volume, reason);
+    }
 
     public void Report(TextWriter output)
     {
@@ -262,6 +270,12 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         if (!TreeEntry.IsName(Encoding.UTF8.GetBytes(volume + "\0")))
         {
             throw new InvalidDataException("its name leads out of the folder of volumes");
+        }
+
+        // The mount would go along with the former files, into a folder that the user is told to delete.
+        if (!IsTrial && MountTable.AtOrBelow(Path.Combine(folder, volume)) is [var mount, ..])
+        {
+            throw new IOException($"{mount} is a mount point; unmount it for the restore");
         }
 
         using TreeBuilder builder = new(Path.Combine(folder, Staging));

@@ -12,17 +12,33 @@ internal sealed record ClaimUsers(IReadOnlyList<KubeObject> Pods, IReadOnlyList<
     /// <summary>The annotation of a planned pod whose Deployment is paused.</summary>
     public const string Paused = "paused";
 
+    public static GroupVersionResource[] Kinds { get; } =
+        [Resources.Pods, Resources.Deployments, Resources.CronJobs, Resources.StatefulSets, Resources.Jobs];
+
     /// <param name="claims">Claims as NAMESPACE/NAME. A StatefulSet gets a pod for each ordinal that has one of them.</param>
     public static async Task<ClaimUsers> ListAsync(KubeClient client, string space, IEnumerable<string> claims, CancellationToken stopping)
     {
+        Dictionary<GroupVersionResource, IReadOnlyList<KubeObject>> objects = [];
+        foreach (GroupVersionResource resource in Kinds)
+        {
+            objects[resource] = (await client.ListAsync(resource, space, stopping)).Items;
+        }
+
+        return Among(objects, space, claims);
+    }
+
+    /// <inheritdoc cref="ListAsync"/>
+    /// <param name="objects">The namespace's objects of all <see cref="Kinds"/>.</param>
+    public static ClaimUsers Among(
+        Dictionary<GroupVersionResource, IReadOnlyList<KubeObject>> objects, string space, IEnumerable<string> claims)
+    {
         string[] own = [.. claims.Where(claim => claim.StartsWith(space + "/", StringComparison.Ordinal))];
-        IReadOnlyList<KubeObject> pods = (await client.ListAsync(Resources.Pods, space, stopping)).Items;
-        return new ClaimUsers(pods, await ListPlannedAsync(client, space, own, stopping));
+        return new ClaimUsers(objects[Resources.Pods], PlannedAmong(objects, space, own));
     }
 
     /// <summary>Makes a pod of each template, named after its workload, because that may have no pod at present.</summary>
-    private static async Task<List<KubeObject>> ListPlannedAsync(
-        KubeClient client, string space, string[] claims, CancellationToken stopping)
+    private static List<KubeObject> PlannedAmong(
+        Dictionary<GroupVersionResource, IReadOnlyList<KubeObject>> objects, string space, string[] claims)
     {
         KubeObject PodOf(KubeObject workload, JsonElement template) => KubeObject.From(new JsonObject
         {
@@ -36,16 +52,12 @@ internal sealed record ClaimUsers(IReadOnlyList<KubeObject> Pods, IReadOnlyList<
             ["spec"] = JsonObject.Create(template.Get("spec")),
         });
 
-        IReadOnlyList<KubeObject> deployments = (await client.ListAsync(Resources.Deployments, space, stopping)).Items;
-        IReadOnlyList<KubeObject> jobs = (await client.ListAsync(Resources.CronJobs, space, stopping)).Items;
-        IReadOnlyList<KubeObject> sets = (await client.ListAsync(Resources.StatefulSets, space, stopping)).Items;
-        IEnumerable<KubeObject> suspended =
-            (await client.ListAsync(Resources.Jobs, space, stopping)).Items.Where(static job => job.Spec.Bool("suspend"));
+        IEnumerable<KubeObject> suspended = objects[Resources.Jobs].Where(static job => job.Spec.Bool("suspend"));
         return
         [
-            .. deployments.Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
-            .. jobs.Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
-            .. sets.SelectMany(set => PodsOf(set, claims)),
+            .. objects[Resources.Deployments].Concat(suspended).Select(workload => PodOf(workload, workload.Spec.Get("template"))),
+            .. objects[Resources.CronJobs].Select(job => PodOf(job, job.Spec.Get("jobTemplate", "spec").Get("template"))),
+            .. objects[Resources.StatefulSets].SelectMany(set => PodsOf(set, claims)),
         ];
     }
 

@@ -63,7 +63,11 @@ internal sealed class ServerRestore(
         !options.IsInPlace && NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd)
             ? new(named, options.NodeName) : null;
 
-    private readonly HashSet<string> _ofEarlierRestore = []; // the volumes whose folders have only an earlier restore's files
+    /// <summary>See <see cref="UnpackedVolumes.All"/>; as this restore has found them, and without those that it takes back.</summary>
+    private readonly Dictionary<string, string?> _ofEarlierRestore = new UnpackedVolumes(layout).All;
+
+    /// <summary>The volumes that this restore has unpacked, with the new path of the files that they had.</summary>
+    private readonly Dictionary<string, string?> _replaced = [];
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
 
@@ -111,7 +115,7 @@ internal sealed class ServerRestore(
             OnReplacing = (volume, former) =>
             {
                 new UnpackedVolumes(layout).Add(volume, former);
-                _ofEarlierRestore.Remove(volume);
+                _replaced.TryAdd(volume, former);
             },
         };
 
@@ -171,9 +175,13 @@ internal sealed class ServerRestore(
 
         HashSet<string> kept = [.. new DirectoryInfo(layout.Volumes).GetDirectories()
             .Where(static v => !VolumeRestore.IsWorkFolder(v.Name) && VolumeFolder.HasFiles(v.FullName)).Select(static v => v.Name)];
-        _ofEarlierRestore.UnionWith(new UnpackedVolumes(layout).WithoutFormerFiles);
-        kept.ExceptWith(_ofEarlierRestore);
-        kept.UnionWith(new UnpackedVolumes(layout).WithFormerFiles);
+        foreach (string volume in _ofEarlierRestore.Where(static v => v.Value is not null).Select(static v => v.Key).ToArray())
+        {
+            _ofEarlierRestore.Remove(volume);
+            kept.Add(volume);
+        }
+
+        kept.ExceptWith(_ofEarlierRestore.Keys);
         if (kept.Count > 0)
         {
             say($"the volumes in {layout.Volumes} keep their present files; only missing and empty ones come from the backup");
@@ -301,11 +309,13 @@ internal sealed class ServerRestore(
     private void PlaceVolumes(string snapshot, string phrase, EarlierCopies copies, VolumeRestore files)
     {
         DeletedVolumes deleted = new(layout.Volumes);
-        foreach (LocalClaim claim in BackupReplay.Claims(snapshot))
+        IReadOnlyList<LocalClaim> claims = BackupReplay.Claims(snapshot);
+        foreach (LocalClaim claim in claims)
         {
             // Files that are still on this disk are newer than any earlier copy, and stay.
             bool isOwn = claim.Node == options.NodeName;
-            bool lacksFiles = !files.Has(claim.Volume) || _ofEarlierRestore.Contains(claim.Volume);
+            bool lacksFiles = !files.Has(claim.Volume)
+                || (_ofEarlierRestore.ContainsKey(claim.Volume) && !_replaced.ContainsKey(claim.Volume));
             if (lacksFiles && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
             {
                 files.ReadEarlier(claim.Volume, earlier, isOwn);
@@ -324,12 +334,60 @@ internal sealed class ServerRestore(
             }
         }
 
+        bool KeepsItsFiles(string volume) => files.Failed.Contains(volume) && files.Has(volume) && !_replaced.ContainsKey(volume);
+        foreach (LocalClaim failed in claims.Where(claim => KeepsItsFiles(claim.Volume)).ToArray())
+        {
+            KeepCompanionsOf(failed, BackupReplay.CompanionsOf(snapshot, failed), files);
+        }
+
+        NameEarlierRestore(claims);
         BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), new VolumeRelocation(layout.Volumes, TakesAllVolumes)
         {
             Node = TakesAllVolumes ? options.NodeName : null,
             Sharing = _named?.Workers ?? [],
             Failed = files.Failed,
         });
+    }
+
+    /// <summary>A database must not start on its present data and the backup's log.</summary>
+    private void KeepCompanionsOf(LocalClaim failed, IEnumerable<LocalClaim> companions, VolumeRestore files)
+    {
+        bool hasLatest = !_ofEarlierRestore.ContainsKey(failed.Volume);
+        foreach (LocalClaim other in companions.Where(other => _replaced.ContainsKey(other.Volume)))
+        {
+            // The files that fit are the application's latest, or else those of the same earlier restore.
+            bool wasUnpacked = _ofEarlierRestore.TryGetValue(other.Volume, out string? latest);
+            string? fitting = hasLatest && wasUnpacked ? latest : hasLatest || wasUnpacked ? _replaced[other.Volume] : null;
+            if (fitting is null)
+            {
+                say(VisibleText.Line($"warning: {other.Name} has this backup's files, which may not fit those of {failed.Name}"));
+                continue;
+            }
+
+            new UnpackedVolumes(layout).Undo(other.Volume, fitting);
+            _replaced.Remove(other.Volume);
+            if (hasLatest)
+            {
+                _ofEarlierRestore.Remove(other.Volume);
+            }
+
+            files.Withdraw(other.Volume, $"its pod also uses {failed.Name}, so both keep their files, which fit together");
+        }
+    }
+
+    private void NameEarlierRestore(IEnumerable<LocalClaim> claims)
+    {
+        foreach (LocalClaim claim in claims)
+        {
+            if (_ofEarlierRestore.GetValueOrDefault(claim.Volume) is { } latest)
+            {
+                say(VisibleText.Line($"warning: an earlier restore has moved the latest files of {claim.Name} to {latest}"));
+            }
+            else if (_ofEarlierRestore.ContainsKey(claim.Volume) && !_replaced.ContainsKey(claim.Volume))
+            {
+                say(VisibleText.Line($"warning: {claim.Name} keeps the files that an earlier restore has unpacked"));
+            }
+        }
     }
 
     private void Detach(string snapshot)

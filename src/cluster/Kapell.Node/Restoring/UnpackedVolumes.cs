@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Storage;
@@ -11,14 +12,23 @@ namespace Kapell.Node.Restoring;
 /// </summary>
 internal sealed class UnpackedVolumes(ClusterLayout layout)
 {
-    /// <summary>The volumes whose latest files are nowhere on this disk.</summary>
-    public IEnumerable<string> WithoutFormerFiles => Read().Where(static line => line.Former is null).Select(static line => line.Volume);
-
-    public IEnumerable<string> WithFormerFiles => Read().Where(static line => line.Former is not null).Select(static line => line.Volume);
+    /// <summary>Each volume, with the folder of the application's latest files; null if those are nowhere on this disk.</summary>
+    public Dictionary<string, string?> All => Read().ToDictionary(static line => line.Volume, static line => line.Former);
 
     /// <summary>Notes a volume, unless an earlier restore has. Only the first one has set the application's files aside.</summary>
     public void Add(string volume, string? former) =>
         Write(Read().Append((Volume: volume, Former: former)).DistinctBy(static line => line.Volume));
+
+    /// <summary>Deletes what the running restore has unpacked, and puts files back that a restore has set aside.</summary>
+    public void Undo(string volume, string former)
+    {
+        bool wasFirst = All.GetValueOrDefault(volume) == former;
+        string folder = Path.Combine(layout.Volumes, volume), staging = Path.Combine(layout.Volumes, VolumeRestore.Staging);
+        DurableFile.Rename(folder, staging); // A crash must leave no part of the tree in the volume's place.
+        DurableFile.Rename(former, folder);
+        Write(Read().Where(line => !wasFirst || line.Volume != volume));
+        FolderTree.Delete(staging);
+    }
 
     /// <summary>Puts the application's files back in place of the unpacked ones, which are set aside.</summary>
     public void TakeFormerFilesBack(Action<string> say)

@@ -529,11 +529,9 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await ClaimAsync("present", "Delete", "saved");
         await ClaimAsync("lost", "Delete", "saved");
         await RunAsync(0, "backup", "save");
-        await _host.DisposeAsync();
-        _host = new ClusterHost(_options, new NoNodes(), TimeProvider.System, TextWriter.Null);
+        await StopAndLoseStoreAsync();
         await File.WriteAllTextAsync(RowOf("present"), "newer", None);
         File.Delete(RowOf("lost"));
-        Directory.Delete(_layout.Etcd, recursive: true);
         Dictionary<string, string> settings = new() { ["node-name"] = "one", ["node-ip"] = "127.0.0.1", ["offline"] = "true" };
         new KeptFlags(_layout).Write(settings);
         await File.WriteAllTextAsync(_layout.PkiFile("sa.pub"), "rotated", None);
@@ -561,6 +559,72 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Matches("(?s)rotate-authority.*epoch 3", await RunAsync(0, "restore", [.. flags, "--replace-keys"]));
         Assert.Equal(needed, File.ReadAllText(keys));
         Assert.Equal("rotated", File.ReadAllText(Directory.GetDirectories(_layout.DataDir, "pki.replaced-*").Single() + "/sa.pub"));
+    }
+
+    [Fact]
+    public async Task A_whole_restore_replaces_all_claims_of_a_pod_or_none()
+    {
+        string[] claims = ["alone", "log", "rows"];
+        string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
+        foreach (string claim in claims)
+        {
+            await ClaimAsync(claim, "Delete", "saved");
+        }
+
+        await CreateAsync(Resources.Deployments, "Deployment", "db", "\"spec\":{" + Workload.Replace(Pod, Pod + """
+            ,"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"log"}},{"name":"b","persistentVolumeClaim":{"claimName":"rows"}}]
+            """, StringComparison.Ordinal) + "}");
+        string file = Path.Combine(_folder.FullName, "whole");
+        await RunAsync(0, "backup", "save", file);
+        await StopAndLoseStoreAsync();
+        byte[] backup = await File.ReadAllBytesAsync(file, None);
+        backup[^1] ^= 1;
+        await File.WriteAllBytesAsync(file, backup, None);
+        Array.ForEach(claims, claim => File.WriteAllText(RowOf(claim), "newer"));
+
+        string said = await RestoreWholeAsync(_layout.DataDir, file);
+
+        Assert.Matches("(?s)pvc-log cannot be restored: its pod also uses shop/rows.*exit code 1", said);
+        Assert.Equal(["saved", "newer", "newer"], claims.Select(RowOf).Select(File.ReadAllText));
+        Assert.EndsWith("pvc-alone", Assert.Single(Directory.GetDirectories(_layout.Volumes, ".*")), StringComparison.Ordinal);
+        Directory.Delete(_layout.Etcd, recursive: true);
+        Assert.Contains("has moved the latest files of shop/alone", await RestoreWholeAsync(_layout.DataDir, file));
+    }
+
+    [Fact]
+    public async Task A_second_restore_on_a_new_machine_takes_the_newest_copy_of_a_volume()
+    {
+        string stick = Path.Combine(_folder.FullName, "stick");
+        ClusterLayout next = new(Path.Combine(_folder.FullName, "next"));
+        await ClaimAsync("db", "Delete", "last month");
+        await RunAsync(0, "backup", "save", stick);
+        await File.WriteAllTextAsync(Path.Combine(_layout.Volumes, "pvc-db", "row"), "yesterday", None);
+        await RunAsync(0, "backup", "save");
+        await RunAsync(0, "backup", "save", "--backup-volumes=false");
+        await StopAndLoseStoreAsync();
+
+        Assert.EndsWith("exit code 0\n", await RestoreWholeAsync(next.DataDir, stick), StringComparison.Ordinal);
+        Directory.Delete(next.Etcd, recursive: true);
+        Assert.Matches("(?s)and in no later backup.*exit code 0", await RestoreWholeAsync(next.DataDir, _layout.Backups, "--at=now"));
+
+        Assert.Equal("yesterday", await File.ReadAllTextAsync(Path.Combine(next.Volumes, "pvc-db", "row"), None));
+    }
+
+    [Fact]
+    public async Task A_claim_whose_volume_object_was_deleted_is_bound_again_to_its_present_files()
+    {
+        string row = Path.Combine(_layout.Volumes, "pvc-db", "row");
+        await ClaimAsync("db", "Delete", "saved");
+        await RunAsync(0, "backup", "save");
+        await File.WriteAllTextAsync(row, "newer", None);
+        await _client.DeleteAsync(Resources.PersistentVolumes, KeyOf(Resources.PersistentVolumes, "pvc-db"), DeleteOptions.None, None);
+        await PatchAsync(Resources.PersistentVolumes, "pvc-db", """{"metadata":{"finalizers":null}}""");
+        await UntilAsync(Resources.PersistentVolumeClaims, "db", static claim => claim!.Status.Text("phase") == "Lost");
+
+        Assert.Contains("it is bound again", await RunAsync(0, "restore", Backup, "--only", "shop/pvc/db"), StringComparison.Ordinal);
+
+        await UntilAsync(Resources.PersistentVolumeClaims, "db", static claim => claim!.Status.Text("phase") == "Bound");
+        Assert.Equal("newer", await File.ReadAllTextAsync(row, None));
     }
 
     [Fact]
@@ -604,6 +668,17 @@ public sealed class BackupCommandTests : IAsyncLifetime
     private Task<string> RestoreCopyAsync(string folder, string source, string flag) => TestKit.TestProcess.RunAsync("env",
         $"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", TestKit.Programs.Kapell,
         "restore", source, flag, "--copy", "--node-name=one", "--node-ip=127.0.0.1", "--data-dir", folder);
+
+    private Task<string> RestoreWholeAsync(string folder, params string[] args) => TestKit.TestProcess.RunAsync("env",
+        [$"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", "sh", "-c", "\"$@\" 2>&1; echo exit code $?", "sh",
+            TestKit.Programs.Kapell, "restore", .. args, "--node-name=one", "--node-ip=127.0.0.1", "--data-dir", folder]);
+
+    private async Task StopAndLoseStoreAsync()
+    {
+        await _host.DisposeAsync();
+        _host = new ClusterHost(_options, new NoNodes(), TimeProvider.System, TextWriter.Null);
+        Directory.Delete(_layout.Etcd, recursive: true);
+    }
 
     private async Task DeleteShopAsync()
     {
