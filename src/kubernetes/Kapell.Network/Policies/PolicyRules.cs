@@ -20,7 +20,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     /// <summary>The rule that replaces <see cref="TrustOpen"/> if <see cref="JudgesOpenConnections"/>, as nft lists it.</summary>
     public const string TrustReplies = "ct direction reply accept";
 
-    public const string JudgeOpen = $"ct state related accept\n{TrustReplies}";
+    /// <summary>Conntrack takes the first sender for the client if it has missed the handshake, so such a connection is reset.</summary>
+    public const string JudgeOpen = $"ct state new tcp flags & syn == 0 jump midstream\nct state related accept\n{TrustReplies}";
 
     private const string Forward = "chain forward { type filter hook forward priority filter; policy accept;\n";
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
@@ -90,6 +91,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         }
 
         text.Append($"set own {{ type {type} . {type}; elements = {{ {string.Join(", ", own)} }} }}\n");
+        text.Append($"chain midstream {{\n{Ip} saddr . {Ip} saddr @own reject with tcp reset\n")
+            .Append($"{Ip} daddr . {Ip} daddr @own reject with tcp reset\n}}\n");
         Map(text, "incoming", type, incoming);
         Map(text, "outgoing", type, outgoing);
         foreach (string server in Read(StrictDns).SelectMany(static p => p.Addresses))

@@ -74,7 +74,7 @@ public sealed class PolicyRulesTests
     {
         string text = Write(YamlObject.Of(
             "{metadata: {name: p, namespace: a}, spec: {podSelector: {}, ingress: [{ports: [{port: 80}]}]}}"));
-        Assert.Equal(2, text.Split("chain ").Length - 1); // the pods' shared chain and the dispatch chain
+        Assert.Equal(1, text.Split("chain rules_").Length - 1);
         Assert.Contains("10.0.0.1 : jump", text, StringComparison.Ordinal);
         Assert.DoesNotContain("10.0.0.3 : jump", text, StringComparison.Ordinal);
     }
