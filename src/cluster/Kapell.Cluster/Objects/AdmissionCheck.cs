@@ -26,6 +26,12 @@ internal static class AdmissionCheck
 
     private static readonly RequestOptions DryRun = new() { DryRun = true };
 
+    /// <summary>The writes to existing objects that a controller needs to replace a pod, or to send traffic to its successor.</summary>
+    private static readonly (string Operation, GroupVersionResource Resource)[] Changes =
+    [
+        ("DELETE", Resources.Pods), ("UPDATE", Resources.Pods), ("UPDATE", Resources.ReplicaSets), ("UPDATE", Resources.EndpointSlices),
+    ];
+
     /// <summary>Above the 30 s for which the API server may wait for a webhook, so that its error names the webhook.</summary>
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(35);
 
@@ -57,12 +63,17 @@ internal static class AdmissionCheck
             .Select(space => ErrorOfAsync(BindAsync(client, space, stopping))));
         Task<string?[]> statuses = Task.WhenAll(((GroupVersionResource[])[Resources.Pods, Resources.Nodes])
             .Select(resource => ErrorOfAsync(ReportStatusAsync(client, resource, stopping))));
+        Task<string?[]> changes = Task.WhenAll(
+            from hook in hooks
+            from change in Changes
+            where hook.Matches(change.Operation, change.Resource)
+            select ErrorOfAsync(ChangeAsync(client, hook, change.Operation, change.Resource, namespaces, stopping)));
         Task<string?> token = ErrorOfAsync(RequestTokenAsync(client, stopping));
         long began = time.GetTimestamp();
         string? ofRenewal = await ErrorOfAsync(client.PatchAsync(Resources.Leases, new ObjectKey("kube-system", "kube-controller-manager"),
             PatchKind.Merge, new JsonObject(), DryRun, stopping));
         TimeSpan renewal = time.GetElapsedTime(began);
-        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, await token, .. await creations,
+        string?[] errors = [ofRenewal, .. await bindings, .. await statuses, await token, .. await creations, .. await changes,
             .. await RefusedWorkloads.ListErrorsAsync(client, Failure, stopping)];
         foreach (Hook hook in hooks)
         {
@@ -193,6 +204,22 @@ internal static class AdmissionCheck
         }
     }
 
+    /// <summary>Takes the first object that the webhook's selectors match.</summary>
+    private static async Task ChangeAsync(KubeClient client, Hook hook, string operation, GroupVersionResource resource,
+        IReadOnlyList<KubeObject> namespaces, CancellationToken stopping)
+    {
+        LabelSelector ofSpace = LabelSelector.FromJson(hook.Json.Get("namespaceSelector"));
+        HashSet<string> spaces = [.. namespaces.Where(space => ofSpace.Matches(space.Labels)).Select(static space => space.Name)];
+        string labels = $"{LabelSelector.FromJson(hook.Json.Get("objectSelector"))}", within = spaces.Count == 1 ? spaces.Single() : "";
+        ListOptions some = ListOptions.None with { Limit = 200, LabelSelector = labels };
+        KubeList page = await client.ListPageAsync(resource, within, some, stopping);
+        if (page.Items.FirstOrDefault(one => spaces.Contains(one.Namespace)) is { } first)
+        {
+            await (operation == "DELETE" ? client.DeleteAsync(resource, first.Key, new DeleteOptions { DryRun = true }, stopping)
+                : (Task)client.PatchAsync(resource, first.Key, PatchKind.Merge, new JsonObject(), DryRun, stopping));
+        }
+    }
+
     private static JsonObject LabelsFor(JsonElement selector)
     {
         JsonObject labels = new(selector.TextMap("matchLabels").Select(static l => KeyValuePair.Create(l.Key, (JsonNode?)l.Value)));
@@ -227,13 +254,16 @@ internal static class AdmissionCheck
     {
         public string Name => Json.Text("name");
 
-        public bool MatchesLeases => Json.Items("rules").Any(static rule =>
-            rule.Items("apiGroups").Any(static group => $"{group}" is "*" or "coordination.k8s.io")
-            && rule.Items("resources").Any(static resource => $"{resource}" is "*" or "*/*" or "leases"));
+        public bool MatchesLeases => Matches("UPDATE", Resources.Leases);
 
         /// <summary>The part of an error that tells this webhook from others of its name, as two versions of a mesh have them.</summary>
         private string Address => Json.Get("clientConfig", "service") is var service && service.Has("name")
             ? $"{service.Text("name")}.{service.Text("namespace")}.svc" : Json.Get("clientConfig").Text("url");
+
+        public bool Matches(string operation, GroupVersionResource resource) => Json.Items("rules").Any(rule =>
+            rule.Items("operations").Any(one => $"{one}" == "*" || $"{one}" == operation)
+            && rule.Items("apiGroups").Any(group => $"{group}" == "*" || $"{group}" == resource.Group)
+            && rule.Items("resources").Any(name => $"{name}" is "*" or "*/*" || $"{name}" == resource.Resource));
 
         public bool IsBlamedBy(string error, List<Hook> all)
         {

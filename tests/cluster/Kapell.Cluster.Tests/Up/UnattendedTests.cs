@@ -83,6 +83,37 @@ public sealed class UnattendedTests
         Assert.Contains(said, Assert.Single(dead).Why, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("DELETE", "Fail")]
+    [InlineData("UPDATE", "Fail")]
+    [InlineData("DELETE", "Ignore")]
+    public async Task A_dead_webhook_for_existing_pods_is_named_and_the_pod_stays(string operation, string policy)
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        byte[] objects = Encoding.UTF8.GetBytes($$"""
+            ---
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default} }
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: a, namespace: default}, spec: {containers: [{name: a, image: busybox}]} }
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: b, namespace: default, labels: {guarded: "yes"} },
+             spec: {nodeName: one, containers: [{name: a, image: busybox}]} }
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: guard},
+             webhooks: [{name: guard.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: {{policy}},
+               clientConfig: {url: "https://127.0.0.1:{{Ports.Next()}}/"},
+               objectSelector: {matchExpressions: [{key: guarded, operator: In, values: ["yes"]}]},
+               rules: [{apiGroups: [""], apiVersions: [v1], operations: [{{operation}}], resources: [pods]}]}]}
+            """);
+        await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(objects, "test"), "", None);
+
+        await Wait.ForAsync(() => AdmissionCheck.FindAsync(server.Client.Config, TimeProvider.System, None),
+            found => found.Count == (policy == "Fail" ? 1 : 0));
+
+        Assert.False((await server.Client.GetAsync(Resources.Pods, new ObjectKey("default", "b"), None)).IsDeleting);
+    }
+
     [Fact]
     public async Task A_scheduler_whose_lease_nobody_renews_is_named()
     {
