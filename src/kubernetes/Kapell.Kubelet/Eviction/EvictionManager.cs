@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Usage;
+using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Eviction;
@@ -171,6 +172,8 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         _scratchDue = now + (6 * MeasureEvery); // after a failure, which must not hold up evictions for memory
         PodWorker[] running = [.. workers().Where(static w => w.Termination is null)];
         IReadOnlyList<PodConsumption> sizes = await MeasureAsync(running, withStorage: true, stopping);
+        UnlinkedFiles unlinked = UnlinkedFiles.Scan(services.Options.RootDir);
+        sizes = [.. sizes.Select(use => use with { Unlinked = unlinked.UsedByScratchOf(use.Pod.Uid) })];
         _scratchDue = now + ((services.Time.GetSteadyNow() - now) * 20);
         signals = services.Signals(); // A pod may have filled the disk during the measurement, which then is no baseline.
         _measured = signals;

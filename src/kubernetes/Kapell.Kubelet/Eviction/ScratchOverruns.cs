@@ -55,7 +55,8 @@ internal sealed class ScratchOverruns(string signal)
         return (largest.Pod, new Termination("Evicted", message, GraceSeconds: 0, IsDisruption: true, FreesDisk: true));
     }
 
-    private long UseOf(PodConsumption use) => signal == Inodes ? use.Storage.Total.Inodes : use.Storage.Total.Bytes;
+    private long UseOf(PodConsumption use) =>
+        signal == Inodes ? (use.Storage.Total + use.Unlinked).Inodes : (use.Storage.Total + use.Unlinked).Bytes;
 
     private long BaselineOf(PodConsumption use) => _before?.GetValueOrDefault(use.Pod.Uid) ?? 0;
 

@@ -203,7 +203,7 @@ internal sealed class ClaimOverruns(
         }
 
         using OpenFolder open = OpenFolder.Open(folder);
-        (long Bytes, long Inodes) deleted = FindUnlinked(folder, disk).UsedIn(open);
+        StorageUse deleted = FindUnlinked(folder, disk).UsedIn(open);
         long began = time.GetTimestamp();
         (long Bytes, long Inodes) named = open.Used();
         (long bytes, long inodes) = (named.Bytes + deleted.Bytes, named.Inodes + deleted.Inodes);

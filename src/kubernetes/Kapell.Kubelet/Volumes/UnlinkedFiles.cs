@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text;
 using System.Text.RegularExpressions;
 using Kapell.Kubelet.Files;
+using Kapell.Kubelet.Usage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Volumes;
@@ -11,16 +12,16 @@ namespace Kapell.Kubelet.Volumes;
 internal sealed class UnlinkedFiles
 {
     private const string Mark = " (deleted)", MountField = "mnt_id:";
-    private readonly Dictionary<FileIdentity, (string Place, long Bytes)> _files = [];
-    private readonly string _device;
+    private readonly Dictionary<FileIdentity, Unlinked> _files = [];
+    private readonly string? _device;
 
     private UnlinkedFiles(string folder)
     {
         using OpenFolder open = OpenFolder.Open(folder);
-        _device = PlaceOf(open)?.Split(':', 3) is [var major, var minor, _] ? $"{major}:{minor}:" : "unknown";
+        _device = PlaceOf(open)?.Device;
     }
 
-    /// <summary>Finds those on a folder's file system. A file on another one is never touched, because a share may hang.</summary>
+    /// <summary>Finds those on a folder's file system, and in containers' own. Others are not touched, because a share may hang.</summary>
     public static UnlinkedFiles Scan(string folder)
     {
         UnlinkedFiles found = new(folder);
@@ -33,16 +34,12 @@ internal sealed class UnlinkedFiles
     }
 
     /// <summary>The disk usage of the files that were deleted from a folder's tree, through whichever mount.</summary>
-    public (long Bytes, long Inodes) UsedIn(OpenFolder folder)
-    {
-        if (_files.Count == 0 || PlaceOf(folder) is not { } place)
-        {
-            return default;
-        }
+    public StorageUse UsedIn(OpenFolder folder) => _files.Count == 0 || PlaceOf(folder) is not { } place ? default
+        : Sum(file => file.Place.Device == place.Device && file.Place.Path.StartsWith(place.Path + "/", StringComparison.Ordinal));
 
-        long[] sizes = [.. _files.Values.Where(f => f.Place.StartsWith(place + "/", StringComparison.Ordinal)).Select(static f => f.Bytes)];
-        return (sizes.Sum(), sizes.Length);
-    }
+    /// <summary>The disk usage of the files that were deleted from a pod's emptyDirs and containers.</summary>
+    public StorageUse UsedByScratchOf(string podUid) => Sum(file => file.Cgroups.Contains($"pod{podUid}", StringComparison.Ordinal)
+        && (file.Place.IsRoot || file.Place.Path.Contains($"/{podUid}/volumes/kubernetes.io~empty-dir/", StringComparison.Ordinal)));
 
     private static void Attempt(Action look)
     {
@@ -59,15 +56,15 @@ internal sealed class UnlinkedFiles
     private static ILookup<string, string[]> MountsOf(string process) =>
         File.ReadLines($"{process}/mountinfo").Select(static line => line.Split(' ')).ToLookup(static words => words[0]);
 
-    private static string? PlaceOf(OpenFolder folder)
+    private static Place? PlaceOf(OpenFolder folder)
     {
         string link = FileCalls.PathOf(folder.Handle);
         return PlaceOf($"/proc/self/fdinfo/{Path.GetFileName(link)}", new FileInfo(link).LinkTarget ?? "", MountsOf("/proc/self"));
     }
 
-    /// <summary>Turns the path that a process sees into a device and a path in that file system, which no container can feign.</summary>
+    /// <param name="path">The file's path as its process sees it.</param>
     /// <returns>Null if no mount of the process has the file.</returns>
-    private static string? PlaceOf(string descriptorInfo, string path, ILookup<string, string[]> mounts)
+    private static Place? PlaceOf(string descriptorInfo, string path, ILookup<string, string[]> mounts)
     {
         string? field = File.ReadLines(descriptorInfo).FirstOrDefault(static line => line.StartsWith(MountField, StringComparison.Ordinal));
         if (mounts[field?[MountField.Length..].Trim() ?? ""].FirstOrDefault() is not [_, _, var device, var root, var point, ..])
@@ -77,22 +74,27 @@ internal sealed class UnlinkedFiles
 
         string outer = Regex.Unescape(point).TrimEnd('/'); // The kernel writes blanks as octal escapes.
         return (path + "/").StartsWith(outer + "/", StringComparison.Ordinal)
-            ? $"{device}:{Regex.Unescape(root).TrimEnd('/')}{path[outer.Length..]}" : null;
+            ? new Place(device, Regex.Unescape(root).TrimEnd('/') + path[outer.Length..], IsRoot: outer.Length == 0) : null;
     }
+
+    private StorageUse Sum(Func<Unlinked, bool> counts) =>
+        StorageUse.Sum(_files.Values.Where(counts).Select(static file => new StorageUse(file.Bytes, 1)));
 
     private void AddFilesOf(string process)
     {
         using SafeFileHandle descriptors = FileCalls.OpenFolder($"{process}/fd");
         ILookup<string, string[]>? mounts = null;
+        string? cgroups = null;
         void Add(byte[] name, string path)
         {
             string info = $"{process}/fdinfo/{Encoding.ASCII.GetString(name).TrimEnd('\0')}";
-            if (PlaceOf(info, path, mounts ??= MountsOf(process)) is { } place && place.StartsWith(_device, StringComparison.Ordinal))
+            if (PlaceOf(info, path, mounts ??= MountsOf(process)) is { } place && (place.Device == _device || place.IsRoot))
             {
                 using SafeFileHandle file = FileCalls.OpenTarget(descriptors, name);
                 if (!file.IsInvalid && FileCalls.StatusOf(file) is { Links: 0 } status)
                 {
-                    _files[status.Identity] = (place, FileCalls.SpaceOf(file).Bytes);
+                    cgroups ??= File.ReadAllText($"{process}/cgroup").Replace('_', '-'); // as systemd writes a pod's UID
+                    _files[status.Identity] = new Unlinked(place, cgroups, FileCalls.SpaceOf(file).Bytes);
                 }
             }
         }
@@ -105,4 +107,11 @@ internal sealed class UnlinkedFiles
             }
         }
     }
+
+    /// <param name="Path">The path in the device's file system, which no container can feign.</param>
+    /// <param name="IsRoot">True if that is the root file system of the process.</param>
+    private sealed record Place(string Device, string Path, bool IsRoot);
+
+    /// <param name="Cgroups">The cgroups of a process that has the file open.</param>
+    private sealed record Unlinked(Place Place, string Cgroups, long Bytes);
 }
