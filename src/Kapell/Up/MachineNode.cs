@@ -32,6 +32,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private DaemonWatch? _containerdWatch, _standbyWatch;
     private Task _watching = Task.CompletedTask;
     private string _podNetwork = options.ClusterCidr, _podRange = "";
+    private string[] _damagedCniResults = [];
     private ImageStore? _images;
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
@@ -319,6 +320,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             if (round % RoundsPerShimCheck == 0)
             {
                 new Shims(_layout).Wake();
+                DeleteDamagedCniResults();
                 await InTurnAsync(() => EndUnpluggedPodsAsync(stopping), stopping);
             }
 
@@ -347,6 +349,14 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             await PodBridge.ReconnectAsync(_layout, stopping);
             output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {damage}, which cut the pods off; that is mended");
         }
+    }
+
+    /// <summary>A result that is still incomplete at the next look is not being written.</summary>
+    private void DeleteDamagedCniResults()
+    {
+        string[] damaged = [.. CniRecords.FindDamaged(_layout).Where(static file => Path.GetDirectoryName(file) == CniRecords.Results)];
+        Array.ForEach([.. damaged.Intersect(_damagedCniResults)], File.Delete);
+        _damagedCniResults = damaged;
     }
 
     /// <summary>Only a new sandbox gets a new veth pair. The kubelet creates one, as after the crash of a shim.</summary>

@@ -266,7 +266,13 @@ public sealed class TwoNodeTests
         string index = (await server.RunAsync("kubectl exec early-all -- cat /sys/class/net/eth0/iflink")).Trim();
         await node.RunAsync($"ip link delete $(ip -o link | grep -oP '^{index}: \\K[^@]+')");
         await server.UntilAsync($"kubectl exec early-all -- timeout 3 wget -O - {pod.Address}/name");
+
+        // A full disk leaves the record of a pod's network empty, and containerd then cannot end that pod.
+        string result = (await node.RunAsync("grep -l early-none /var/lib/cni/results/kapell-*")).Trim();
+        string reservations = $"grep -r {result.Split('-')[^2]} /var/lib/kapell/cni/ipam";
+        await node.RunAsync($"{reservations} && truncate -s 0 {result}");
         await server.RunAsync("kubectl delete networkpolicy/early pod/early-none pod/early-all");
+        await node.UntilAsync("! " + reservations);
     }
 
     private static async Task ALostContainerEndsBeforeItsSuccessorStartsAsync(Shell server, Shell node)

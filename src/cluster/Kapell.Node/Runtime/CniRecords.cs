@@ -16,16 +16,14 @@ internal static class CniRecords
     private const int SandboxIdLength = 64;
 
     /// <summary>
-    /// Deletes the records of this cluster that a power cut has left empty or full of zeros. Such a result fails every attempt to stop its
-    /// sandbox, and such a reservation never frees its address. Call it only while the cluster's containerd is stopped.
+    /// Finds the records of this cluster that a power cut or a full disk has left incomplete. Such a result fails every attempt to stop its
+    /// sandbox, and such a reservation never frees its address. While containerd runs, a record may also just be being written.
     /// </summary>
-    public static void DeleteDamaged(ClusterLayout layout, string results = Results)
+    public static string[] FindDamaged(ClusterLayout layout, string results = Results)
     {
         IEnumerable<FileInfo> reservations = AddressFiles(layout).Where(static file => FirstLine(file.FullName) is "" or ['\0', ..]);
-        foreach (FileInfo damaged in Files(results, layout.CniNetwork + "-*").Where(static file => !IsJson(file)).Concat(reservations))
-        {
-            damaged.Delete();
-        }
+        return [.. Files(results, layout.CniNetwork + "-*").Where(static file => !IsJson(file)).Concat(reservations)
+            .Select(static file => file.FullName)];
     }
 
     /// <summary>Deletes the cached results that are left of a deleted cluster's pods.</summary>

@@ -121,7 +121,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     private async Task LaunchAsync(string program, Dictionary<string, string> variables, CancellationToken stopping)
     {
         File.Delete(layout.ContainerdSocket);
-        CniRecords.DeleteDamaged(layout);
+        Array.ForEach(CniRecords.FindDamaged(layout), File.Delete);
         BeforeLaunch?.Invoke();
         Directory.CreateDirectory(layout.Logs);
         _daemon.TrimLog();

@@ -25,7 +25,7 @@ public sealed class CniRecordsTests : IDisposable
             ($"{ipam}/10.244.0.4", "\0\0\0", false),
         ];
         Array.ForEach(files, static f => File.WriteAllText(f.File, f.Content));
-        CniRecords.DeleteDamaged(layout, results);
+        Array.ForEach(CniRecords.FindDamaged(layout, results), File.Delete);
         Assert.All(files, static f => Assert.Equal(f.Stays, File.Exists(f.File)));
     }
 }
