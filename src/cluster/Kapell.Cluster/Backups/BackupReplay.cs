@@ -55,19 +55,30 @@ internal static class BackupReplay
         return [.. ObjectsAt(store, VolumeRelocation.Prefix).Select(LocalClaims.Of).OfType<LocalClaim>()];
     }
 
-    /// <summary>The other claims that pods use together with one of a snapshot's <see cref="Claims"/>.</summary>
-    public static LocalClaim[] CompanionsOf(string snapshot, LocalClaim claim)
+    /// <summary>Finds, for some of a snapshot's <see cref="Claims"/>, the other claims that pods use together with each.</summary>
+    public static List<(LocalClaim Claim, LocalClaim Companion)> CompanionsOf(string snapshot, IEnumerable<LocalClaim> claims)
     {
         using SnapshotEditor store = new(new FileDisk(), snapshot);
 
         // A released volume may still name a claim that was created anew.
         LocalClaim[] bound = [.. ObjectsAt(store, VolumeRelocation.Prefix).Where(static volume => volume.Status.Text("phase") == "Bound")
             .Select(LocalClaims.Of).OfType<LocalClaim>()];
-        string space = ClaimGroup.KeyOf(claim.Name).Namespace;
-        IReadOnlyList<KubeObject> List(GroupVersionResource kind) =>
-            ObjectsAt(store, Encoding.UTF8.GetBytes($"/registry/{kind.Resource}/{space}/"));
-        ClaimUsers users = ClaimUsers.Among(ClaimUsers.Kinds.ToDictionary(static k => k, List), space, bound.Select(static c => c.Name));
-        return bound.Contains(claim) ? [.. ClaimGroup.Of(claim, bound, users).Claims.Except([claim])] : [];
+        ClaimUsers UsersIn(string space)
+        {
+            IReadOnlyList<KubeObject> List(GroupVersionResource kind) =>
+                ObjectsAt(store, Encoding.UTF8.GetBytes($"/registry/{kind.Resource}/{space}/"));
+            return ClaimUsers.Among(ClaimUsers.Kinds.ToDictionary(static kind => kind, List), space, bound.Select(static c => c.Name));
+        }
+
+        return
+        [
+            .. from claim in claims.Intersect(bound)
+               group claim by ClaimGroup.KeyOf(claim.Name).Namespace into space
+               let users = UsersIn(space.Key)
+               from claim in space
+               from other in ClaimGroup.Of(claim, bound, users).Claims.Except([claim])
+               select (claim, other),
+        ];
     }
 
     /// <summary>The SHA-256 of each object in a snapshot, by its key in Latin-1.</summary>

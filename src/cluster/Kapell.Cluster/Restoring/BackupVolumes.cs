@@ -66,6 +66,19 @@ internal sealed class BackupVolumes(
     /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
     public bool TryTakeBack(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).TryTakeBack(volume, wanted);
 
+    /// <summary>True if the volume was deleted after <see cref="At"/>. An earlier deletion was undone, and has older files.</summary>
+    public bool IsKeptSinceAt(string volume, WantedDeletion wanted) => Platform.IsLinux && At is { } at
+        && new DeletedVolumes(folder).Find(volume, wanted) is { } kept && VolumeFolder.ChangedAt(kept.Path) >= at.ToUnixTimeSeconds();
+
+    /// <summary>Sets a volume's files aside, and takes its kept folder back.</summary>
+    /// <returns>The new path of those files.</returns>
+    public string ReplaceByKept(string volume, WantedDeletion wanted)
+    {
+        string aside = VolumeFolder.SetAside(folder, volume);
+        return TryTakeBack(volume, wanted) ? aside : throw new UpException(
+            $"its deleted folder has just been erased; the files that were in its place are in {aside}", "run the same command again");
+    }
+
     /// <summary>Restores a volume on another node.</summary>
     public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, WriteLimit[] limits, CancellationToken stopping)
     {

@@ -509,7 +509,14 @@ internal sealed class ClaimRestore(
     {
         string name = saved.Name;
         string note;
-        if (files.IsOnDisk(name))
+        WantedDeletion exact = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
+        if (IsUndo && files.IsOnDisk(name) && files.IsKeptSinceAt(name, exact))
+        {
+            // A whole restore has unpacked the backup's files after the deletion.
+            string aside = isDryRun ? "a folder beside it" : files.ReplaceByKept(name, exact);
+            note = $"with its files as they were when it was deleted, on {node}. Those that were in its place are in {aside}";
+        }
+        else if (files.IsOnDisk(name))
         {
             note = $"with the files that are still in {files.PathOf(name)}";
         }

@@ -303,6 +303,10 @@ internal sealed class ObjectRestore(
                     report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out. For those, "
                         + "scale its workload to 0, delete the claim, and run the same command again");
                 }
+                else if (item.Resource.BuiltIn == "persistentvolumeclaims" && existing.Status.Text("phase") == "Lost")
+                {
+                    report.Note(item.Title, $"it has lost its volume {volume}, which the backup does not give. Choose an earlier --at");
+                }
                 else if (item.Resource.BuiltIn == "persistentvolumeclaims" && claims.IsSaved(volume))
                 {
                     report.Note(item.Title, "its volume has files, so the saved ones are left out. kapell volumes restore puts one of "

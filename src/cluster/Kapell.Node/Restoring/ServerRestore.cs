@@ -68,6 +68,9 @@ internal sealed class ServerRestore(
 
     /// <summary>The volumes that this restore has unpacked, with the new path of the files that they had.</summary>
     private readonly Dictionary<string, string?> _replaced = [];
+
+    /// <summary>The volumes that have got their folder of the time of their deletion.</summary>
+    private readonly List<string> _undeleted = [];
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
 
@@ -325,22 +328,32 @@ internal sealed class ServerRestore(
                 files.ReadOne(claim.Volume, copies.Newest, phrase, isOwn); // It has moved to this server after the backup.
             }
 
-            if (!options.IsCopy && deleted.Find(claim.Volume, WantedDeletion.Last) is { } kept)
+            if (!options.IsCopy && !files.Has(claim.Volume) && deleted.TryTakeBack(claim.Volume, WantedDeletion.Last))
             {
-                bool isTaken = !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
-                    && deleted.TryTakeBack(claim.Volume, WantedDeletion.Last);
-                say(VisibleText.Line(isTaken ? $"{claim} has its files as they were when it was deleted"
-                    : $"warning: {kept.Path} has the files of {claim} as of its deletion; move them away to keep them"));
+                _undeleted.Add(claim.Volume);
+                say(VisibleText.Line($"{claim} has its files as they were when it was deleted"));
             }
         }
 
-        bool KeepsItsFiles(string volume) => files.Failed.Contains(volume) && files.Has(volume) && !_replaced.ContainsKey(volume);
-        foreach (LocalClaim failed in claims.Where(claim => KeepsItsFiles(claim.Volume)).ToArray())
+        // The pod of a lost volume must wait, and not start anew on an empty folder.
+        foreach (string folder in files.Failed.Intersect(files.Found).Where(volume => !files.Has(volume))
+            .Select(volume => Path.Combine(layout.Volumes, volume)).Where(static f => Directory.Exists(f) && !MountTable.IsMountPoint(f)))
         {
-            KeepCompanionsOf(failed, BackupReplay.CompanionsOf(snapshot, failed), files);
+            StopPods?.Invoke();
+            VolumeFolder.Vacate(folder);
         }
 
-        NameEarlierRestore(claims);
+        LocalClaim[] unchanged = [.. claims.Where(claim => files.Has(claim.Volume) && !_replaced.ContainsKey(claim.Volume)
+            && (files.Failed.Contains(claim.Volume) || !files.IsWanted(claim.Volume)))];
+        foreach ((LocalClaim claim, LocalClaim other) in unchanged.Length > 0 ? BackupReplay.CompanionsOf(snapshot, unchanged) : [])
+        {
+            if (_replaced.ContainsKey(other.Volume))
+            {
+                Match(claim, other, files);
+            }
+        }
+
+        NameOtherFiles(claims);
         BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), new VolumeRelocation(layout.Volumes, TakesAllVolumes)
         {
             Node = TakesAllVolumes ? options.NodeName : null,
@@ -350,35 +363,47 @@ internal sealed class ServerRestore(
     }
 
     /// <summary>A database must not start on its present data and the backup's log.</summary>
-    private void KeepCompanionsOf(LocalClaim failed, IEnumerable<LocalClaim> companions, VolumeRestore files)
+    /// <param name="unchanged">A claim that has kept its files.</param>
+    /// <param name="other">Another claim of its pod, which this restore has unpacked.</param>
+    private void Match(LocalClaim unchanged, LocalClaim other, VolumeRestore files)
     {
-        bool hasLatest = !_ofEarlierRestore.ContainsKey(failed.Volume);
-        foreach (LocalClaim other in companions.Where(other => _replaced.ContainsKey(other.Volume)))
+        // The files that fit are the application's latest, or else those of the same earlier restore.
+        bool hasLatest = !_ofEarlierRestore.ContainsKey(unchanged.Volume);
+        bool wasUnpacked = _ofEarlierRestore.TryGetValue(other.Volume, out string? latest);
+        string? fitting = hasLatest && wasUnpacked ? latest : hasLatest || wasUnpacked ? _replaced[other.Volume] : null;
+        if (_undeleted.Contains(unchanged.Volume))
         {
-            // The files that fit are the application's latest, or else those of the same earlier restore.
-            bool wasUnpacked = _ofEarlierRestore.TryGetValue(other.Volume, out string? latest);
-            string? fitting = hasLatest && wasUnpacked ? latest : hasLatest || wasUnpacked ? _replaced[other.Volume] : null;
-            if (fitting is null)
-            {
-                say(VisibleText.Line($"warning: {other.Name} has this backup's files, which may not fit those of {failed.Name}"));
-                continue;
-            }
-
-            new UnpackedVolumes(layout).Undo(other.Volume, fitting);
-            _replaced.Remove(other.Volume);
-            if (hasLatest)
-            {
-                _ofEarlierRestore.Remove(other.Volume);
-            }
-
-            files.Withdraw(other.Volume, $"its pod also uses {failed.Name}, so both keep their files, which fit together");
+            fitting ??= new DeletedVolumes(layout.Volumes).Find(other.Volume, WantedDeletion.Last)?.Path;
         }
+
+        if (fitting is null || !files.Failed.Contains(unchanged.Volume))
+        {
+            say(VisibleText.Line($"warning: {other.Name} has the backup's files, and its pod also uses {unchanged.Name}, whose files may "
+                + "be newer. If they must fit together, as a database and its log: after the start, "
+                + $"kapell volumes restore {other.Name} {unchanged.Name}"));
+            return;
+        }
+
+        new UnpackedVolumes(layout).Undo(other.Volume, fitting);
+        _replaced.Remove(other.Volume);
+        if (hasLatest)
+        {
+            _ofEarlierRestore.Remove(other.Volume);
+        }
+
+        files.Withdraw(other.Volume, $"its pod also uses {unchanged.Name}, so both keep their files, which fit together");
     }
 
-    private void NameEarlierRestore(IEnumerable<LocalClaim> claims)
+    private void NameOtherFiles(IEnumerable<LocalClaim> claims)
     {
         foreach (LocalClaim claim in claims)
         {
+            if (!options.IsCopy && !_undeleted.Contains(claim.Volume)
+                && new DeletedVolumes(layout.Volumes).Find(claim.Volume, WantedDeletion.Last) is { } kept)
+            {
+                say(VisibleText.Line($"warning: {kept.Path} has the files of {claim} as of its deletion; move them away to keep them"));
+            }
+
             if (_ofEarlierRestore.GetValueOrDefault(claim.Volume) is { } latest)
             {
                 say(VisibleText.Line($"warning: an earlier restore has moved the latest files of {claim.Name} to {latest}"));

@@ -19,14 +19,14 @@ internal sealed class UnpackedVolumes(ClusterLayout layout)
     public void Add(string volume, string? former) =>
         Write(Read().Append((Volume: volume, Former: former)).DistinctBy(static line => line.Volume));
 
-    /// <summary>Deletes what the running restore has unpacked, and puts files back that a restore has set aside.</summary>
+    /// <summary>Deletes what the running restore has unpacked, and puts files back that were set aside or kept at a deletion.</summary>
     public void Undo(string volume, string former)
     {
-        bool wasFirst = All.GetValueOrDefault(volume) == former;
+        bool isLatest = All.GetValueOrDefault(volume) == former || !IsSetAside(Path.GetFileName(former));
         string folder = Path.Combine(layout.Volumes, volume), staging = Path.Combine(layout.Volumes, VolumeRestore.Staging);
         DurableFile.Rename(folder, staging); // A crash must leave no part of the tree in the volume's place.
         DurableFile.Rename(former, folder);
-        Write(Read().Where(line => !wasFirst || line.Volume != volume));
+        Write(Read().Where(line => !isLatest || line.Volume != volume));
         FolderTree.Delete(staging);
     }
 
@@ -43,9 +43,11 @@ internal sealed class UnpackedVolumes(ClusterLayout layout)
         }
     }
 
+    private static bool IsSetAside(string name) => name.StartsWith(VolumeFolder.SetAsidePrefix, StringComparison.Ordinal);
+
     private (string Volume, string? Former)[] Read()
     {
-        string? FolderOf(string name) => name.StartsWith(VolumeFolder.SetAsidePrefix, StringComparison.Ordinal)
+        string? FolderOf(string name) => IsSetAside(name)
             && Path.Combine(layout.Volumes, name) is var path && Directory.Exists(path) ? path : null;
         return [.. OptionalFile.ReadLines(layout.UnpackedVolumesFile).Select(static line => line.Split('/'))
             .Where(static parts => parts.Length == 2).Select(parts => (parts[0], FolderOf(parts[1])))];

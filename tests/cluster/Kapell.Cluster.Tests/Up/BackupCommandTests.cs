@@ -525,9 +525,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [Fact]
     public async Task The_restore_of_a_lost_store_needs_no_phrase_and_keeps_the_newer_files_keys_and_settings()
     {
-        string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
-        await ClaimAsync("present", "Delete", "saved");
-        await ClaimAsync("lost", "Delete", "saved");
+        await DatabaseAsync("present", "lost");
         await RunAsync(0, "backup", "save");
         await StopAndLoseStoreAsync();
         await File.WriteAllTextAsync(RowOf("present"), "newer", None);
@@ -541,7 +539,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Contains("remove the link", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
         File.Delete(_layout.Etcd);
 
-        await RunAsync(0, "restore", flags);
+        Assert.Contains("shop/lost has the backup's files, and its pod also uses shop/present", await RunAsync(0, "restore", flags));
         Assert.Equal(("newer", "saved"), (File.ReadAllText(RowOf("present")), File.ReadAllText(RowOf("lost"))));
         Assert.Equal(settings, new KeptFlags(_layout).Read());
         Assert.Equal("rotated", File.ReadAllText(_layout.PkiFile("sa.pub")));
@@ -565,21 +563,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
     public async Task A_whole_restore_replaces_all_claims_of_a_pod_or_none()
     {
         string[] claims = ["alone", "log", "rows"];
-        string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
-        foreach (string claim in claims)
-        {
-            await ClaimAsync(claim, "Delete", "saved");
-        }
-
-        await CreateAsync(Resources.Deployments, "Deployment", "db", "\"spec\":{" + Workload.Replace(Pod, Pod + """
-            ,"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"log"}},{"name":"b","persistentVolumeClaim":{"claimName":"rows"}}]
-            """, StringComparison.Ordinal) + "}");
-        string file = Path.Combine(_folder.FullName, "whole");
-        await RunAsync(0, "backup", "save", file);
-        await StopAndLoseStoreAsync();
-        byte[] backup = await File.ReadAllBytesAsync(file, None);
-        backup[^1] ^= 1;
-        await File.WriteAllBytesAsync(file, backup, None);
+        await ClaimAsync("alone", "Delete", "saved");
+        string file = await SaveDatabaseWithDamagedRowsAsync();
         Array.ForEach(claims, claim => File.WriteAllText(RowOf(claim), "newer"));
 
         string said = await RestoreWholeAsync(_layout.DataDir, file);
@@ -589,6 +574,49 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.EndsWith("pvc-alone", Assert.Single(Directory.GetDirectories(_layout.Volumes, ".*")), StringComparison.Ordinal);
         Directory.Delete(_layout.Etcd, recursive: true);
         Assert.Contains("has moved the latest files of shop/alone", await RestoreWholeAsync(_layout.DataDir, file));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_claim_that_a_whole_restore_cannot_fill_starts_neither_empty_nor_beside_older_files(bool areDeleted)
+    {
+        string file = await SaveDatabaseWithDamagedRowsAsync();
+        File.Delete(RowOf("rows"));
+        foreach (string claim in areDeleted ? (string[])["log", "rows"] : [])
+        {
+            await File.WriteAllTextAsync(RowOf(claim), "newer", None);
+            Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-" + claim, "", DateTimeOffset.UtcNow.AddDays(1)));
+        }
+
+        Assert.EndsWith("exit code 1\n", await RestoreWholeAsync(_layout.DataDir, file), StringComparison.Ordinal);
+
+        Assert.Equal(areDeleted, Directory.Exists(Path.Combine(_layout.Volumes, "pvc-rows")));
+        Assert.Equal(areDeleted ? "newer" : "saved", await File.ReadAllTextAsync(RowOf("log"), None));
+    }
+
+    [Fact]
+    public async Task An_undo_prefers_the_folder_of_the_deletion_to_one_that_a_restore_has_left()
+    {
+        await ClaimAsync("db", "Delete", "saved");
+        await RunAsync(0, "backup", "save");
+        string uid = (await FindAsync(Resources.PersistentVolumeClaims, "db"))!.Uid;
+        await File.WriteAllTextAsync(RowOf("db"), "newer", None);
+        string backup = Path.Combine(_layout.Backups, "copy");
+        File.Copy(Backup, backup);
+        DateTimeOffset saved = DateTimeOffset.UtcNow;
+        await Wait.UntilAsync(() => Task.FromResult(DateTimeOffset.UtcNow > saved.AddSeconds(1.1)));
+        string moment = KubeTime.Format(saved.AddSeconds(1));
+        await DeleteShopAsync();
+        await _client.DeleteAsync(Resources.PersistentVolumes, KeyOf(Resources.PersistentVolumes, "pvc-db"), DeleteOptions.None, None);
+        await UntilAsync(Resources.PersistentVolumes, "pvc-db", static volume => volume is null);
+        Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", uid, DateTimeOffset.UtcNow.AddDays(1)));
+        Directory.CreateDirectory(Path.Combine(_layout.Volumes, "pvc-db"));
+        await File.WriteAllTextAsync(RowOf("db"), "saved", None);
+
+        await RunAsync(0, "restore", backup, "--at", moment, "--only", "shop");
+
+        Assert.Equal("newer", await File.ReadAllTextAsync(RowOf("db"), None));
     }
 
     [Fact]
@@ -672,6 +700,30 @@ public sealed class BackupCommandTests : IAsyncLifetime
     private Task<string> RestoreWholeAsync(string folder, params string[] args) => TestKit.TestProcess.RunAsync("env",
         [$"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", "sh", "-c", "\"$@\" 2>&1; echo exit code $?", "sh",
             TestKit.Programs.Kapell, "restore", .. args, "--node-name=one", "--node-ip=127.0.0.1", "--data-dir", folder]);
+
+    private string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
+
+    private async Task DatabaseAsync(string first, string second)
+    {
+        await ClaimAsync(first, "Delete", "saved");
+        await ClaimAsync(second, "Delete", "saved");
+        await CreateAsync(Resources.Deployments, "Deployment", "db", "\"spec\":{" + Workload.Replace(Pod, Pod + $$"""
+            ,"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"{{first}}"} },
+              {"name":"b","persistentVolumeClaim":{"claimName":"{{second}}"} }]
+            """, StringComparison.Ordinal) + "}");
+    }
+
+    private async Task<string> SaveDatabaseWithDamagedRowsAsync()
+    {
+        await DatabaseAsync("log", "rows");
+        string file = Path.Combine(_folder.FullName, "whole");
+        await RunAsync(0, "backup", "save", file);
+        await StopAndLoseStoreAsync();
+        byte[] backup = await File.ReadAllBytesAsync(file, None);
+        backup[^1] ^= 1;
+        await File.WriteAllBytesAsync(file, backup, None);
+        return file;
+    }
 
     private async Task StopAndLoseStoreAsync()
     {
