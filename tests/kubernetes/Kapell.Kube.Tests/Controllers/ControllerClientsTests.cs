@@ -22,6 +22,7 @@ public sealed class ControllerClientsTests
         await clients.PrepareAsync(stop.Token);
         Task renewing = clients.RunAsync(stop.Token);
         time.Advance(TimeSpan.FromDays(1));
+        issuer.MayJump.SetResult();
         await issuer.Third.Task.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => renewing);
@@ -74,6 +75,9 @@ public sealed class ControllerClientsTests
     {
         private int _count;
 
+        /// <summary>The fake clock may fire no timer for a jump while another thread advances it.</summary>
+        public TaskCompletionSource MayJump { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
         public TaskCompletionSource Third { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
@@ -81,6 +85,7 @@ public sealed class ControllerClientsTests
             await Task.Yield();
             if (++_count == 2)
             {
+                await MayJump.Task;
                 time.Advance(TimeSpan.FromDays(1));
             }
             else if (_count == 3)
