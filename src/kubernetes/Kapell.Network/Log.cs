@@ -90,6 +90,9 @@ internal static partial class Log
     [LoggerMessage(170, LogLevel.Warning, "--oom-score-adj was not applied: {Why} Lowering the score takes CAP_SYS_RESOURCE")]
     public static partial void OomScoreKept(ILogger log, string why);
 
+    [LoggerMessage(192, LogLevel.Warning, "a forbidden connection that began while the policies were missing may still be open: {Why}")]
+    public static partial void MidstreamKept(ILogger log, string why);
+
     [LoggerMessage(191, LogLevel.Warning, "the rules of network policies are not saved, so a start begins with older ones: {Why}")]
     public static partial void PoliciesNotSaved(ILogger log, string why);
 

@@ -259,7 +259,8 @@ public sealed class TwoNodeTests
         await server.UntilAsync("^[1-9]", "kubectl exec early-none -- cat /tmp/code");
         await server.UntilAsync("^0$", "kubectl exec early-all -- cat /tmp/code");
 
-        await node.RunAsync("grep -q 'saddr != .* drop' /var/lib/kapell/conf/network-policies.nft && nft flush ruleset");
+        await node.RunAsync("grep -q 'saddr != .* drop' /var/lib/kapell/conf/network-policies.nft");
+        await AConnectionOfTheFirewallsGapIsCutAsync(server, node);
         await node.UntilAsync("nft list ruleset | grep 'ct direction reply accept'");
         await server.UntilAsync($"kubectl exec early-all -- timeout 3 wget -O - {pod.Address}/name");
 
@@ -273,6 +274,23 @@ public sealed class TwoNodeTests
         await node.RunAsync($"{reservations} && truncate -s 0 {result}");
         await server.RunAsync("kubectl delete networkpolicy/early pod/early-none pod/early-all");
         await node.UntilAsync("! " + reservations);
+    }
+
+    /// <summary>Conntrack returns before the policies do, and takes the server for the client, because that sends first.</summary>
+    private static async Task AConnectionOfTheFirewallsGapIsCutAsync(Shell server, Shell node)
+    {
+        await server.RunAsync("""
+            set -e
+            address=$(kubectl get pod early-all -o 'jsonpath={.status.podIP}')
+            kubectl exec early-all -- sh -c "setsid nc -l -p 9 -e sh -c 'while echo row; do sleep 0.2; done' >/dev/null 2>&1 &"
+            kubectl exec early-none -- sh -c "setsid sh -c 'sleep 5d | until nc -w 5 $address 9; do :; done' >/tmp/rows 2>/dev/null &"
+            """);
+        await node.RunAsync("kill -STOP $(head -1 /var/lib/kapell/kapell.pid) && nft flush ruleset");
+        await node.UntilAsync("pgrep -f '^sh -c while echo row'");
+        await node.RunAsync("nft 'add table ip other; add chain ip other c { type filter hook forward priority 0; ct state invalid; }'");
+        await node.UntilAsync("grep 'port=9 ' /proc/net/nf_conntrack");
+        await node.RunAsync("kill -CONT $(head -1 /var/lib/kapell/kapell.pid)");
+        await server.UntilAsync("kubectl exec early-none -- sh -c 'cd /tmp; test -s rows && cp rows then && sleep 2 && cmp rows then'");
     }
 
     private static async Task ALostContainerEndsBeforeItsSuccessorStartsAsync(Shell server, Shell node)

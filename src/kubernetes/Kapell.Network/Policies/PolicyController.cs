@@ -28,7 +28,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly TableCheck _check;
     private CniCache? _sandboxes; // null without a CniNetwork
     private string _written = "";
-    private bool _lacksIpv6, _wasDamaged;
+    private bool _lacksIpv6, _wasDamaged, _mayHaveMidstream;
     private HashSet<string> _warned = [];
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
@@ -155,7 +155,9 @@ internal sealed class PolicyController : IReconciler<string>
         }
 
         // The kernel's table also tells of damage that an earlier process, or the start of this one, has repaired.
-        _wasDamaged |= isDamaged || _check.Found(PolicyRules.TrustReplies);
+        bool wasRepaired = !_wasDamaged && _check.Found(PolicyRules.TrustReplies);
+        _wasDamaged |= isDamaged || wasRepaired;
+        _mayHaveMidstream |= isDamaged || wasRepaired;
         string[] scripts = [.. _families.Select(Script)];
         string script = string.Concat(scripts);
         if (script != _written || isDamaged)
@@ -167,12 +169,35 @@ internal sealed class PolicyController : IReconciler<string>
         }
 
         HungCalls.Clear(_table);
+        if (_mayHaveMidstream)
+        {
+            await ForgetMidstreamAsync(pods, cancellation);
+        }
+
         if (local is not null && !_sandboxes!.IsWatched)
         {
             return ReconcileResult.After(Poll);
         }
 
         return _check.Tables.Count > 0 ? ReconcileResult.After(TableCheck.Every) : ReconcileResult.Done;
+    }
+
+    /// <summary>Another table may have switched conntrack on before the rules were back; see <see cref="PolicyRules.JudgeOpen"/>.</summary>
+    private async Task ForgetMidstreamAsync(KubeObject[] pods, CancellationToken cancellation)
+    {
+        HashSet<IPAddress> known =
+            [.. NftAddress.All(pods.SelectMany(static pod => pod.Status.Items("podIPs")).Select(static ip => ip.Text("ip")))
+                .Select(IPAddress.Parse)];
+        try
+        {
+            await _ruleset.ForgetMidstreamTcpAsync(
+                address => known.Contains(address) || LocalRanges.Any(range => range.Contains(address)), cancellation);
+            _mayHaveMidstream = false;
+        }
+        catch (RulesetException e)
+        {
+            Log.MidstreamKept(_log, e.Message);
+        }
     }
 
     private void Save(string script)

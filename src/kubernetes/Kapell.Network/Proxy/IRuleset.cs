@@ -34,6 +34,10 @@ internal interface IRuleset
     /// </summary>
     Task ForgetUnansweredUdpAsync(IPNetwork sources, CancellationToken cancellation);
 
+    /// <inheritdoc cref="MidstreamFlows"/>
+    /// <param name="isOwn">Picks the connections by one of their two addresses.</param>
+    Task ForgetMidstreamTcpAsync(Func<IPAddress, bool> isOwn, CancellationToken cancellation);
+
     /// <summary>Lists the original destinations of the UDP flows in the conntrack table.</summary>
     Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(IEnumerable<IpFamily> families, CancellationToken cancellation);
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Sockets;
 using System.Runtime.Versioning;
 using System.Text.RegularExpressions;
 using Kapell.Storage;
@@ -70,6 +71,18 @@ internal sealed partial class NftProgram : IRuleset
         {
             await DeleteFlowsAsync(["-D", "-p", "udp", "-f", family.ApiName.ToLowerInvariant(),
                 "--orig-src", source, "--orig-dst", target, "--reply-dst", source], cancellation);
+        }
+    }
+
+    public async Task ForgetMidstreamTcpAsync(Func<IPAddress, bool> isOwn, CancellationToken cancellation)
+    {
+        try
+        {
+            await Task.Run(() => MidstreamFlows.Forget(isOwn), cancellation);
+        }
+        catch (SocketException e)
+        {
+            throw new RulesetException($"conntrack's entries cannot be listed or deleted: {e.Message}");
         }
     }
 

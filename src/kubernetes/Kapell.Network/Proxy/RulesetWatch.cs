@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 
@@ -15,9 +14,8 @@ internal readonly record struct RulesetChange(string Table, bool IsGone)
 }
 
 /// <summary>Subscribes to nftables change notifications (netlink group NFNLGRP_NFTABLES), which avoids frequent polling.</summary>
-internal sealed partial class RulesetWatch(ILogger log)
+internal sealed class RulesetWatch(ILogger log)
 {
-    private const int Netlink = 16, RawAndCloseOnExec = 3 | 0x80000, Netfilter = 12;
     private const uint NfTablesGroup = 1 << 6;
     private const int NfTables = 10, DeleteTable = 2, NewGeneration = 15; // enum nf_tables_msg_types
     private const int HeaderBytes = 16, FamilyBytes = 4, AttributeBytes = 4;
@@ -32,7 +30,7 @@ internal sealed partial class RulesetWatch(ILogger log)
         byte[] buffer = new byte[64 << 10];
         try
         {
-            using Socket socket = Open();
+            using Socket socket = NetfilterSocket.Open(NfTablesGroup);
             while (true)
             {
                 int length;
@@ -86,32 +84,4 @@ internal sealed partial class RulesetWatch(ILogger log)
 
         return changes;
     }
-
-    private static unsafe Socket Open()
-    {
-        int handle = socket(Netlink, RawAndCloseOnExec, Netfilter);
-        if (handle < 0)
-        {
-            throw new SocketException((int)SocketError.ProtocolNotSupported, $"netlink: error {Marshal.GetLastPInvokeError()}");
-        }
-
-        SafeSocketHandle owned = new(handle, ownsHandle: true);
-        byte* address = stackalloc byte[12]; // struct sockaddr_nl: family, padding, port, groups
-        new Span<byte>(address, 12).Clear();
-        *(ushort*)address = Netlink;
-        *(uint*)(address + 8) = NfTablesGroup;
-        if (bind(handle, address, 12) != 0)
-        {
-            owned.Dispose();
-            throw new SocketException((int)SocketError.AccessDenied, $"netlink: error {Marshal.GetLastPInvokeError()}");
-        }
-
-        return new Socket(owned) { ReceiveBufferSize = 1 << 20 };
-    }
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int socket(int domain, int type, int protocol);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static unsafe partial int bind(int socket, byte* address, int length);
 }

@@ -116,6 +116,8 @@ public sealed class RulesetTests
 
         public Task ForgetUdpAsync(string address, int port, CancellationToken cancellation) => Task.CompletedTask;
 
+        public Task ForgetMidstreamTcpAsync(Func<System.Net.IPAddress, bool> isOwn, CancellationToken cancellation) => Task.CompletedTask;
+
         public Task ForgetUnansweredUdpAsync(System.Net.IPNetwork sources, CancellationToken cancellation) => Task.CompletedTask;
 
         public Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(
