@@ -15,7 +15,7 @@ public sealed class ControllerClientsTests
     {
         FakeTimeProvider time = new();
         using Issuer issuer = new(time);
-        RestConfig config = new() { Server = new Uri("https://a"), Timeout = TimeSpan.FromDays(10) };
+        RestConfig config = new() { Server = new Uri("https://a"), Timeout = TimeSpan.FromDays(1) };
         using ControllerClients clients = new(config, serviceAccounts: true, time, NullLoggerFactory.Instance, _ => issuer);
         using CancellationTokenSource stop = new();
         clients.For("job-controller");
@@ -70,7 +70,7 @@ public sealed class ControllerClientsTests
         }
     }
 
-    /// <summary>Issues tokens. The clock jumps by a day while the second one is on its way.</summary>
+    /// <summary>Issues tokens. While the second one is on its way, the clock jumps by less than the request may take.</summary>
     private sealed class Issuer(FakeTimeProvider time) : HttpMessageHandler
     {
         private int _count;
@@ -86,7 +86,7 @@ public sealed class ControllerClientsTests
             if (++_count == 2)
             {
                 await MayJump.Task;
-                time.Advance(TimeSpan.FromDays(1));
+                time.Advance(TimeSpan.FromHours(2));
             }
             else if (_count == 3)
             {
