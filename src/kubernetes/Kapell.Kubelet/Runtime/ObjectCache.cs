@@ -48,7 +48,6 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
     {
         lock (_lock)
         {
-            Prune();
             long now = time.GetTimestamp();
             Entry? entry = _entries.GetValueOrDefault((resource, key));
             bool isAnswered = entry is { Request.IsCompletedSuccessfully: true };
@@ -76,6 +75,11 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
         }
 
         _isSilent = false;
+        lock (_lock)
+        {
+            Prune(); // only beside a server that can give the objects again
+        }
+
         return found;
     }
 

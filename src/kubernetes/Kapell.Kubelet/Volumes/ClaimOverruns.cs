@@ -156,7 +156,7 @@ internal sealed class ClaimOverruns(
         $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds "
         + (size.Files is { } files ? $"{files} files" : $"{size.Bytes >> 20} MiB")
         + (size.Bytes > claim.Bytes ? ", and has nearly filled the node's disk" : ", and has grown on a disk that is nearly full")
-        + ". Its files stay. Its pods start again once the disk has room. ";
+        + ". Its files stay. New pods start once the disk has room. ";
 
     private Room? ShortDisk() => Room.Of(fileSystem(options.RootDir)) is { } disk
         && disk.AvailableBytes < Math.Max(disk.CapacityBytes / 5, ShortMin) ? disk : null;

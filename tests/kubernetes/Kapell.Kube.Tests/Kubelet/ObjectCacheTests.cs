@@ -51,11 +51,24 @@ public sealed class ObjectCacheTests : IDisposable
     }
 
     [Fact]
+    public async Task An_object_that_no_pod_has_used_for_long_outlasts_an_outage()
+    {
+        _server.Answer("1");
+        Assert.Equal("1", await VersionAsync());
+        _time.Advance(TimeSpan.FromMinutes(6));
+        Task<string?> later = VersionAsync();
+        _time.Advance(TimeSpan.FromMinutes(1));
+        Assert.Equal("1", await later.WaitAsync(Wait.Deadline, TestContext.Current.CancellationToken));
+    }
+
+    [Fact]
     public async Task An_object_that_no_pod_uses_is_forgotten()
     {
         _server.Answer("1");
         Assert.Equal("1", await VersionAsync());
         _time.Advance(TimeSpan.FromMinutes(6));
+        _server.Answer("1");
+        await _cache.GetAsync(Resources.ConfigMaps, new("default", "other"), TestContext.Current.CancellationToken);
         Task<string?> later = VersionAsync();
         _time.Advance(TimeSpan.FromMinutes(1));
         _server.Answer("2");
