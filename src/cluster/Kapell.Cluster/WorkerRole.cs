@@ -33,6 +33,8 @@ internal sealed class WorkerRole(
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
     private readonly ServerTracker _servers = new(new ClusterLayout(options.DataDir), time);
+    private readonly PeerTunnels _peers =
+        new(options.NodeName, new TunnelCheck(target => TunnelCheck.AnswersAsync(target, TimeSpan.FromSeconds(5), time)), time);
     private IReadOnlyDictionary<string, string> _saved = new Dictionary<string, string>();
     private ClusterFacts? _cluster;
     private bool _hasFormerAddress; // true while the Node and the serving certificate await this machine's new address
@@ -43,6 +45,7 @@ internal sealed class WorkerRole(
     [
         new("node", "NodeDutyFailed", Period, FollowClusterAsync) { IsExclusive = true },
         new NodeFaults(this, static _ => true).AsDuty(static () => true),
+        new("tunnel", "PeersUnreachable", PeerTunnels.Every, CheckPeersAsync),
         new("scratch", "ScratchNotDeleted", TimeSpan.FromMinutes(1), stopping => Task.Run(() => ScratchFolder.Sweep(Layout), stopping)),
     ];
 
@@ -523,6 +526,19 @@ internal sealed class WorkerRole(
 
         WriteKubeconfigs();
         await Parts.RestartAsync(static part => part != "apiserver-balancer");
+    }
+
+    private async Task CheckPeersAsync(CancellationToken stopping)
+    {
+        // A node may list other nodes' pods only for the policies. Nodes with --tunnel may be behind different NATs.
+        if (Array.TrueForAll(["routes", "cni", "proxy", "network-policies"], Plan.Options.Runs) && !Plan.Options.Tunnel)
+        {
+            await Api.UseAsync(async client =>
+            {
+                await _peers.CheckAsync(client, stopping);
+                return true;
+            });
+        }
     }
 
     private void WriteKubeconfigs()

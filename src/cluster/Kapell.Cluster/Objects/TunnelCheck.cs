@@ -27,11 +27,12 @@ internal sealed class TunnelCheck(Func<IPEndPoint, Task<bool>> answers)
         }
     }
 
+    public static bool IsBehindTunnel(KubeObject pod) => pod.IsReady() && !pod.Spec.Bool("hostNetwork");
+
     /// <param name="nodes">The other nodes.</param>
     public async Task<ProblemException[]> FindAsync(IEnumerable<KubeObject> nodes, IEnumerable<KubeObject> pods)
     {
-        ILookup<string, KubeObject> running = pods.Where(static pod => pod.IsReady() && !pod.Spec.Bool("hostNetwork"))
-            .ToLookup(static pod => pod.Spec.Text("nodeName"));
+        ILookup<string, KubeObject> running = pods.Where(IsBehindTunnel).ToLookup(static pod => pod.Spec.Text("nodeName"));
         KubeObject[] used = [.. nodes.Where(static node => node.IsReady() && !node.Labels.ContainsKey("kapell.io/simulated"))
             .Where(node => running.Contains(node.Name)).Take(NodesMax)];
         bool[] isCutOff = await Task.WhenAll(used.Select(node => IsCutOffAsync(node, running[node.Name])));
@@ -40,12 +41,10 @@ internal sealed class TunnelCheck(Func<IPEndPoint, Task<bool>> answers)
             "open UDP port 8472 between the nodes; kapell status on each names its own firewall's rules"))];
     }
 
-    private async Task<bool> IsCutOffAsync(KubeObject node, IEnumerable<KubeObject> pods)
+    /// <summary>True if neither a node's bridge nor the first of these pods answer.</summary>
+    public async Task<bool> IsSilentAsync(KubeObject node, IEnumerable<KubeObject> pods)
     {
-        string own = node.Status.Items("addresses").FirstOrDefault(static a => a.Text("type") == "InternalIP").Text("address");
-        int kubelet = (int)node.Status.Get("daemonEndpoints").Get("kubeletEndpoint").Long("Port");
-        if (!IPAddress.TryParse(own, out IPAddress? machine) || !IPNetwork.TryParse(node.Spec.Text("podCIDR"), out _)
-            || kubelet is <= 0 or > IPEndPoint.MaxPort)
+        if (!IPNetwork.TryParse(node.Spec.Text("podCIDR"), out _))
         {
             return false;
         }
@@ -62,6 +61,14 @@ internal sealed class TunnelCheck(Func<IPEndPoint, Task<bool>> answers)
             }
         }
 
-        return await answers(new IPEndPoint(machine, kubelet));
+        return true;
+    }
+
+    private async Task<bool> IsCutOffAsync(KubeObject node, IEnumerable<KubeObject> pods)
+    {
+        string own = node.Status.Items("addresses").FirstOrDefault(static a => a.Text("type") == "InternalIP").Text("address");
+        int kubelet = (int)node.Status.Get("daemonEndpoints").Get("kubeletEndpoint").Long("Port");
+        return IPAddress.TryParse(own, out IPAddress? machine) && kubelet is > 0 and <= IPEndPoint.MaxPort
+            && await IsSilentAsync(node, pods) && await answers(new IPEndPoint(machine, kubelet));
     }
 }
