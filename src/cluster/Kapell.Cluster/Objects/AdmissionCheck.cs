@@ -30,6 +30,7 @@ internal static class AdmissionCheck
     private static readonly (string Operation, GroupVersionResource Resource)[] Changes =
     [
         ("DELETE", Resources.Pods), ("UPDATE", Resources.Pods), ("UPDATE", Resources.ReplicaSets), ("UPDATE", Resources.EndpointSlices),
+        ("UPDATE", Resources.PersistentVolumeClaims), ("UPDATE", Resources.PersistentVolumes),
     ];
 
     /// <summary>Above the 30 s for which the API server may wait for a webhook, so that its error names the webhook.</summary>
@@ -145,6 +146,10 @@ internal static class AdmissionCheck
         claim["spec"] = JsonNode.Parse("""{"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}}""");
         yield return (Resources.PersistentVolumeClaims, "default", claim);
 
+        JsonObject volume = Named();
+        volume["spec"] = JsonNode.Parse("""{"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1"}, "hostPath": {"path": "/a"}}""");
+        yield return (Resources.PersistentVolumes, "", volume);
+
         // Each webhook gets a pod that its selectors match, as those of a sidecar injector match only some.
         foreach (Hook hook in hooks.DistinctBy(static h => $"{h.Json.Get("namespaceSelector")} {h.Json.Get("objectSelector")}"))
         {
@@ -210,7 +215,16 @@ internal static class AdmissionCheck
     {
         LabelSelector ofSpace = LabelSelector.FromJson(hook.Json.Get("namespaceSelector"));
         HashSet<string> spaces = [.. namespaces.Where(space => ofSpace.Matches(space.Labels)).Select(static space => space.Name)];
-        string labels = $"{LabelSelector.FromJson(hook.Json.Get("objectSelector"))}", within = spaces.Count == 1 ? spaces.Single() : "";
+        string labels = $"{LabelSelector.FromJson(hook.Json.Get("objectSelector"))}", within = "";
+        if (resource == Resources.PersistentVolumes)
+        {
+            spaces = [""];
+        }
+        else if (spaces.Count == 1)
+        {
+            within = spaces.Single();
+        }
+
         ListOptions some = ListOptions.None with { Limit = 200, LabelSelector = labels };
         KubeList page = await client.ListPageAsync(resource, within, some, stopping);
         if (page.Items.FirstOrDefault(one => spaces.Contains(one.Namespace)) is { } first)

@@ -61,12 +61,14 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
 
     private static DateTimeOffset? DownSince(KubeObject pod) => TimeOf(pod.Condition("Ready"), "lastTransitionTime") ?? BirthOf(pod);
 
-    private static bool IsWellAfter(DateTimeOffset? later, DateTimeOffset? earlier) => later - earlier > TimeSpan.FromSeconds(5);
+    /// <summary>A later time that is much earlier is from after the clock was set back.</summary>
+    private static bool IsWellAfter(DateTimeOffset? later, DateTimeOffset? earlier) =>
+        later - earlier > TimeSpan.FromSeconds(5) || earlier - later >= Grace;
 
     /// <summary>True if the pod has once been ready, or replaces another.</summary>
     private static bool HasRun(Workload workload, KubeObject pod) => workload.Kind == "CronJob"
         ? workload.Object.Status.Has("lastSuccessfulTime")
-        : IsWellAfter(DownSince(pod), TimeOf(pod.Status, "startTime")) || BirthOf(pod) - BirthOf(workload.Object) >= Grace;
+        : IsWellAfter(DownSince(pod), TimeOf(pod.Status, "startTime")) || (BirthOf(pod) - BirthOf(workload.Object))?.Duration() >= Grace;
 
     /// <summary>A time in the future is from before the clock was set back.</summary>
     private bool IsLongAgo(DateTimeOffset? at) => (time.GetUtcNow() - at)?.Duration() >= Grace;
@@ -128,6 +130,7 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
         KubeObject[] warnings = [.. (await client.ListAsync(Resources.Events, set.Object.Namespace, ofName, stopping)).Items];
         KubeObject[] recent = [.. warnings.Where(warning => !IsLongAgo(BirthOf(warning)))];
         bool isLasting = warnings.Any(warning => IsLongAgo(BirthOf(warning)))
+            && warnings.Min(BirthOf) > BirthOf(set.Object) // Earlier ones are of a former StatefulSet with this name.
             && IsWellAfter(warnings.Min(BirthOf), BirthOf(set.Object));
         return isLasting && recent.DistinctBy(static warning => warning.Root.Get("involvedObject").Text("uid")).Count() > RejectionsMin
             ? recent.MaxBy(BirthOf) : null;
@@ -184,7 +187,8 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             JsonElement scheduled = pod.Condition("PodScheduled");
             string move = PodReferences.ClaimsOf(pod) is [var claim, ..]
                 ? $"; if its claim is on the wrong node: kapell volumes move {pod.Namespace}/{claim} NODE" : "";
-            return scheduled.Text("reason") == "Unschedulable" ? (scheduled.Text("message"), why + move) : null;
+            return await FindRejectedBindingAsync(pod, stopping) is { } rejection ? (rejection, why)
+                : scheduled.Text("reason") == "Unschedulable" ? (scheduled.Text("message"), why + move) : null;
         }
 
         // A container that runs and is not ready may only be waiting for one that cannot start.
@@ -227,6 +231,15 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             _ => why,
         };
         return (last.Root.Text("message"), next);
+    }
+
+    /// <summary>A failed binding shows only in an event, and the pod's condition may be older.</summary>
+    private async Task<string?> FindRejectedBindingAsync(KubeObject pod, CancellationToken stopping)
+    {
+        ListOptions ofPod = ListOptions.None with { FieldSelector = $"involvedObject.uid={pod.Uid},reason=FailedScheduling" };
+        string? last = (await client.ListAsync(Resources.Events, pod.Namespace, ofPod, stopping)).Items
+            .MaxBy(static failure => (failure.ResourceVersion.Length, failure.ResourceVersion))?.Root.Text("message");
+        return last?.StartsWith("binding rejected", StringComparison.Ordinal) == true ? last : null;
     }
 
     private static bool HasEndedForGood(KubeObject pod, JsonElement container) =>

@@ -53,6 +53,7 @@ public sealed class UnattendedTests
     [InlineData("Fail", "pods/status", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "serviceaccounts/token", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Fail", "persistentvolumeclaims", "matchPolicy: Exact", "own writes fail")]
+    [InlineData("Fail", "persistentvolumes", "matchPolicy: Exact", "own writes fail")]
     [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
     public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
     {
@@ -84,10 +85,11 @@ public sealed class UnattendedTests
     }
 
     [Theory]
-    [InlineData("DELETE", "Fail")]
-    [InlineData("UPDATE", "Fail")]
-    [InlineData("DELETE", "Ignore")]
-    public async Task A_dead_webhook_for_existing_pods_is_named_and_the_pod_stays(string operation, string policy)
+    [InlineData("DELETE", "pods", "Fail")]
+    [InlineData("UPDATE", "pods", "Fail")]
+    [InlineData("UPDATE", "persistentvolumeclaims", "Fail")]
+    [InlineData("DELETE", "pods", "Ignore")]
+    public async Task A_dead_webhook_for_existing_objects_is_named_and_the_pod_stays(string operation, string resource, string policy)
     {
         await using LoopbackServer server = new();
         await server.StartAsync();
@@ -100,11 +102,14 @@ public sealed class UnattendedTests
             {apiVersion: v1, kind: Pod, metadata: {name: b, namespace: default, labels: {guarded: "yes"} },
              spec: {nodeName: one, containers: [{name: a, image: busybox}]} }
             ---
+            {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: b, namespace: default, labels: {guarded: "yes"} },
+             spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi} } } }
+            ---
             {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: guard},
              webhooks: [{name: guard.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: {{policy}},
                clientConfig: {url: "https://127.0.0.1:{{Ports.Next()}}/"},
                objectSelector: {matchExpressions: [{key: guarded, operator: In, values: ["yes"]}]},
-               rules: [{apiGroups: [""], apiVersions: [v1], operations: [{{operation}}], resources: [pods]}]}]}
+               rules: [{apiGroups: [""], apiVersions: [v1], operations: [{{operation}}], resources: [{{resource}}]}]}]}
             """);
         await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(objects, "test"), "", None);
 
@@ -336,6 +341,29 @@ public sealed class UnattendedTests
         Assert.Contains(said ?? "Pod default/db has too few ready pods", Assert.Single(said is null ? stuck.Others : found).Why,
             StringComparison.Ordinal);
         Assert.Empty(said is null ? found : stuck.Others);
+    }
+
+    [Theory]
+    [InlineData(2)]
+    [InlineData(-2)]
+    public async Task A_successor_whose_binding_is_rejected_is_named_also_after_the_clock_was_set_back(int hours)
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        KubeObject owner = await server.Client.CreateAsync(Resources.ConfigMaps, "default", Parse("{metadata: {name: db}}").ToNode(), None);
+        await server.Client.CreateAsync(Resources.Events, "default", Parse("""
+            {metadata: {name: a}, involvedObject: {kind: Pod, namespace: default, name: db, uid: db}, type: Warning,
+             reason: FailedScheduling, message: 'binding rejected: a webhook'}
+            """).ToNode(), None);
+        DateTimeOffset born = DateTimeOffset.UtcNow.AddHours(hours);
+        KubeObject pod = Parse($$"""
+            {metadata: {namespace: default, name: db, uid: db, creationTimestamp: '{{KubeTime.Format(born)}}',
+               ownerReferences: [{apiVersion: v1, kind: ConfigMap, name: db, uid: {{owner.Uid}}, controller: true}]},
+             spec: {restartPolicy: Always}, status: {phase: Pending} }
+            """);
+        StuckWorkloads stuck = new(server.Client, static _ => "", new FakeTimeProvider(born.AddMinutes(1)));
+
+        Assert.EndsWith("binding rejected: a webhook", Assert.Single(await stuck.FindAsync([pod], None)).Why, StringComparison.Ordinal);
     }
 
     private static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
