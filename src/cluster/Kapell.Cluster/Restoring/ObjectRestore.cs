@@ -20,6 +20,7 @@ internal sealed class ObjectRestore(
     private static readonly string[] First = ["serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services", "roles",
         "rolebindings", "networkpolicies", "limitranges"];
 
+    private readonly Dictionary<BackupObject, List<BackupObject>> _owners = [];
     private readonly List<BackupObject> _failed = [];
     private readonly Dictionary<BackupObject, BackupObject> _workloads = new(ReferenceEqualityComparer.Instance); // see RolloutState
     private readonly HashSet<BackupObject> _kept = new(ReferenceEqualityComparer.Instance); // the claims whose folder a node has kept
@@ -217,12 +218,32 @@ internal sealed class ObjectRestore(
                 $"restore that claim first; or take only this one, with --only {Namespace}/{item.Title}");
         }
 
-        bool IsNeeded(BackupObject part) => BackupObjects.BelongsTo(part, item) || (item.Resource.Id == HostedCluster.Resource
+        bool IsNeeded(BackupObject part) => OwnersOf(part).Contains(item) || (item.Resource.Id == HostedCluster.Resource
             && part.Value.Labels.GetValueOrDefault(TenantObjects.VolumeLabel) == new HostedCluster(item.Value).Volume);
         if (_failed.Find(o => o.Resource.BuiltIn == "persistentvolumeclaims" && IsNeeded(o)) is { } claim)
         {
             throw new UpException($"it would get an empty claim in place of {claim.Title}", "restore that claim first");
         }
+    }
+
+    /// <summary>The objects that would create a claim anew, such as its StatefulSet and the custom resource of an operator.</summary>
+    private List<BackupObject> OwnersOf(BackupObject claim)
+    {
+        if (!_owners.TryGetValue(claim, out List<BackupObject>? found))
+        {
+            _owners[claim] = found = [.. backup.All.Where(other => BackupObjects.BelongsTo(claim, other))];
+            for (int i = 0; i < found.Count; i++)
+            {
+                // An ephemeral claim ends with its pod, and the pod's successor is meant to get an empty one.
+                BackupObject part = found[i];
+                if (part.Resource.BuiltIn != "pods")
+                {
+                    found.AddRange([.. backup.All.Where(other => BackupObjects.BelongsTo(part, other)).Except(found)]);
+                }
+            }
+        }
+
+        return found;
     }
 
     /// <returns>Why an object needs no copy, because a controller creates it again; null if it needs one.</returns>

@@ -277,20 +277,23 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_stateful_set_is_not_restored_without_its_claim()
+    public async Task Neither_a_stateful_set_nor_its_owner_is_restored_without_its_claim()
     {
         await ClaimAsync("data-db-0", "Retain", "a row");
+        KubeObject owner = await CreateAsync(Resources.Deployments, "Deployment", "database", $$""" "spec":{ {{Workload}} } """);
         await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", $$"""
             "spec":{ {{Workload}},"volumeClaimTemplates":[{"metadata":{"name":"data"},
               "spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"} } } }]}
-            """);
+            """, $$""","ownerReferences":[{"apiVersion":"apps/v1","kind":"Deployment","name":"database","uid":"{{owner.Uid}}"}]""");
         await RunAsync(0, "backup", "save");
         await _client.DeleteAsync(Resources.StatefulSets, KeyOf(Resources.StatefulSets, "db"), DeleteOptions.None, None);
+        await _client.DeleteAsync(Resources.Deployments, owner.Key, DeleteOptions.None, None);
         await _client.DeleteCollectionAsync(Resources.PersistentVolumeClaims, "shop", DeleteOptions.None, ListOptions.None, None);
         await UntilAsync(Resources.PersistentVolumeClaims, "data-db-0", static o => o is null);
         await PatchAsync(Resources.PersistentVolumes, "pvc-data-db-0", """{"spec":{"claimRef":{"name":"another"}}}""");
-        Assert.Contains("an empty claim", await RunAsync(1, "restore", Backup, "--only", "shop/sts"));
+        Assert.Contains("an empty claim", await RunAsync(1, "restore", Backup, "--only", "shop"));
         Assert.Null(await FindAsync(Resources.StatefulSets, "db"));
+        Assert.Null(await FindAsync(Resources.Deployments, "database"));
     }
 
     [Fact]
