@@ -135,7 +135,11 @@ public sealed class VolumeMoveTests
         string stopped = (await server.RunAsync("sleep 1; date -u +%FT%TZ")).Trim();
         await server.UntilAsync($"[ \"$({OldestCopy})\" \\> {stopped} ]");
         await server.SaysAsync("log-db-0 goes from node1 to server", "kapell volumes move default/rows-db-0 server");
-        await server.RunAsync("kubectl delete statefulset,pvc --all && kubectl wait --for=delete pv --all --timeout=3m");
+
+        // Without their workload, they get one more copy together.
+        string deleted = (await server.RunAsync("date -u +%FT%TZ; sleep 1; kubectl delete statefulset db >/dev/null")).Trim();
+        await server.UntilAsync($"[ \"$({OldestCopy})\" \\> {deleted} ]");
+        await server.RunAsync("kubectl delete pvc --all && kubectl wait --for=delete pv --all --timeout=3m");
 
         // A kept folder is taken before the backup's files of another claim can fill its disk.
         await server.RunAsync("cd /var/lib/kapell/volumes && dirname .deleted/*/sign >/tmp/log && mv $(cat /tmp/log) ../aside");

@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -26,6 +27,9 @@ internal sealed class ClaimCopier(
     private readonly Dictionary<string, (long Began, long Ended, string? Fault)> _attempts = [];
     private readonly CopyExpiry _expiry = new(layout, () => DiskSpace.In(layout.Backups), say, time);
 
+    /// <summary>The volumes that have a period, or have had one until after their last copy; null before the first round.</summary>
+    private HashSet<string>? _copied;
+
     /// <exception cref="UpException">A claim's last copy has failed, or its annotation is invalid.</exception>
     public async Task RunRoundAsync(CancellationToken stopping)
     {
@@ -45,15 +49,25 @@ internal sealed class ClaimCopier(
     private async Task<ClaimReport[]> CopyDueAsync(KubeClient client, CancellationToken stopping)
     {
         ClaimReport[] claims = await CopyReports.ListAsync(client, layout, server, own: null, stopping);
-        foreach (string gone in _attempts.Keys.Except(claims.Where(HasPeriod).Select(static c => c.Claim.Volume)).ToArray())
+        _copied ??= [.. FindLastCopiedTogether()];
+        ClaimReport[] periodic = Array.FindAll(claims, HasPeriod), parting = Array.FindAll(claims, claim => IsParting(claim, periodic));
+        _copied = [.. periodic.Concat(parting).Select(static c => c.Claim.Volume)];
+        foreach (string gone in _attempts.Keys.Except(_copied).ToArray())
         {
             _attempts.Remove(gone);
         }
 
         LocalClaim[] wanted = [.. claims.Where(static c => c.Claim.IsProvisioned && c.Period?.IsNever != true).Select(static c => c.Claim)];
-        if (claims.Where(IsDue).Select(static c => c.Claim).ToArray() is { Length: > 0 } due)
+        ClaimReport[] last = Array.FindAll(parting, MayTryLast);
+        bool IsBesideLast(ClaimReport claim) => VolumeHold.Of(claim.Volume) is null && Array.Exists(last, other => AreNear(claim, other));
+        if (periodic.Where(c => IsDue(c) || IsBesideLast(c)).Concat(last).Select(static c => c.Claim).ToArray() is { Length: > 0 } due)
         {
             await Task.Run(() => CopyAsync(due, wanted, client, stopping), stopping);
+
+            // A last copy is tried again only while its neighbours fail too, as when their node is away.
+            bool HasFailed(ClaimReport claim) => _attempts.GetValueOrDefault(claim.Claim.Volume).Fault is not null;
+            _copied.ExceptWith(last.Where(c => !HasFailed(c) || !Array.Exists(periodic, other => AreNear(c, other) && HasFailed(other)))
+                .Select(static c => c.Claim.Volume));
         }
 
         await ReportAsync(claims, client, stopping);
@@ -61,6 +75,9 @@ internal sealed class ClaimCopier(
     }
 
     private static bool HasPeriod(ClaimReport claim) => claim is { Claim.IsProvisioned: true, Period.Every: not null };
+
+    private static bool AreNear(ClaimReport one, ClaimReport other) =>
+        one.Claim.Node == other.Claim.Node && ClaimGroup.KeyOf(one.Claim.Name).Namespace == ClaimGroup.KeyOf(other.Claim.Name).Namespace;
 
     private static ConcurrentDictionary<string, string[]> Observed()
     {
@@ -70,6 +87,25 @@ internal sealed class ClaimCopier(
             "1 for a claim that has no recent copy on another machine or in a bucket");
         return all;
     }
+
+    /// <summary>
+    /// A claim loses its companion's period when their workload is deleted. It gets a last copy, or the newest copies of the two would be
+    /// of different moments for good.
+    /// </summary>
+    private bool IsParting(ClaimReport claim, ClaimReport[] periodic) => claim is { Period: null, Claim.IsProvisioned: true }
+        && _copied?.Contains(claim.Claim.Volume) == true && Array.Exists(periodic, other => AreNear(claim, other));
+
+    /// <summary>Finds the volumes whose newest copy between backups has the same time as another one's.</summary>
+    private IEnumerable<string> FindLastCopiedTogether() =>
+        from copy in CopyReports.Newest(backups.Copies.List().Where(static copy => copy.Backup is null), server)
+        group copy.Volume by copy.Time into volumes
+        where volumes.Count() > 1
+        from volume in volumes
+        select volume;
+
+    private bool MayTryLast(ClaimReport claim) => VolumeHold.Of(claim.Volume) is null
+        && (_attempts.GetValueOrDefault(claim.Claim.Volume) is not { Fault: not null } last
+            || time.GetElapsedTime(last.Began) >= RetryAfter);
 
     private bool IsDue(ClaimReport claim)
     {
