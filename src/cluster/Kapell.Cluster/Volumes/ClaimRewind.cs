@@ -8,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 
@@ -20,6 +21,8 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
 {
     /// <summary>The annotation of a new claim until it has its files.</summary>
     private const string Unfilled = "kapell.io/unfilled";
+
+    private const string StayStopped = "The pods stay stopped, because only some of their claims may have their copy's files";
 
     private readonly NodeVolumes _nodes = new(client, layout, time);
 
@@ -78,28 +81,43 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         ClaimGroup group, IReadOnlyDictionary<LocalClaim, SavedCopy> copies, string scratch, CancellationToken stopping)
     {
         HeldClaims held = new(client, _nodes, group, limit, time);
+
+        // A node that has got all of a copy may put it in place, even if this command never hears of that.
+        bool mayHaveChanged = IsResumed;
+        IEnumerable<TreeEntry> NoteEnd(IEnumerable<TreeEntry> entries)
+        {
+            foreach (TreeEntry entry in entries)
+            {
+                yield return entry;
+            }
+
+            mayHaveChanged = true;
+        }
+
         try
         {
             await held.HoldAsync(stopping);
-            await FillAsync(group.Claims[0], copies[group.Claims[0]], held.Id, scratch, stopping);
+            foreach (LocalClaim claim in group.Claims)
+            {
+                await FillAsync(claim, NoteEnd(copies[claim].Read(scratch)), held.Id, stopping);
+            }
         }
-        catch when (!IsResumed || group.Claims.Count == 1)
+        catch (Exception e)
         {
-            await held.GiveUpAsync();
-            throw;
-        }
+            if (!mayHaveChanged || group.Claims.Count == 1)
+            {
+                await held.GiveUpAsync();
+            }
+            else if (e is UpException fault)
+            {
+                throw new UpException($"{fault.Why}. {StayStopped}", fault.NextStep);
+            }
+            else
+            {
+                output.WriteLine(StayStopped);
+            }
 
-        // From here on a failure leaves the claims held, because no pod may start on files of two moments.
-        foreach (LocalClaim claim in group.Claims.Skip(1))
-        {
-            try
-            {
-                await FillAsync(claim, copies[claim], held.Id, scratch, stopping);
-            }
-            catch (UpException e)
-            {
-                throw new UpException($"{e.Why}. The pods stay stopped, because {group.Claims[0].Name} has its copy's files", e.NextStep);
-            }
+            throw;
         }
 
         await held.ReleaseAsync(group.Claims[0].Node, CancellationToken.None);
@@ -130,7 +148,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         await held.TakeOverAsync(stopping);
         try
         {
-            await FillAsync(made, copy, held.Id, scratch, stopping);
+            await FillAsync(made, copy.Read(scratch), held.Id, stopping);
         }
         catch (UpException e)
         {
@@ -185,13 +203,12 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         return new JsonObject { ["metadata"] = new JsonObject { ["name"] = made.Volume, ["annotations"] = annotations }, ["spec"] = spec };
     }
 
-    private async Task FillAsync(LocalClaim claim, SavedCopy copy, string hold, string scratch, CancellationToken stopping)
+    private async Task FillAsync(LocalClaim claim, IEnumerable<TreeEntry> entries, string hold, CancellationToken stopping)
     {
         try
         {
             VolumeProgress progress = new(time, Progress);
-            if (await _nodes.FillAsync(claim, progress.Follow("restoring " + claim.Name, copy.Read(scratch), stopping), hold, stopping)
-                is { } flaw)
+            if (await _nodes.FillAsync(claim, progress.Follow("restoring " + claim.Name, entries, stopping), hold, stopping) is { } flaw)
             {
                 output.WriteLine(VisibleText.Line($"warning: {claim.Name} differs from its original: {flaw}"));
             }

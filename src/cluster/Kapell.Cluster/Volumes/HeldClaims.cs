@@ -20,6 +20,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
 {
     private static readonly TimeSpan WriteMax = TimeSpan.FromSeconds(30), LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan SetsAsideWithin = TimeSpan.FromSeconds(15);
+    private string[] _finishedBefore = []; // the UIDs of pods
 
     public string Id { get; } = Guid.NewGuid().ToString("n");
 
@@ -80,7 +81,9 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         await TakeOverAsync(stopping);
 
         // A pod that comes later cannot mount the volumes. Deleting it too would never end if its owner names the node.
-        HashSet<string> first = [.. (await group.ListPodsAsync(client, stopping)).Where(IsPlaced).Select(static pod => pod.Uid)];
+        KubeObject[] present = await group.ListPodsAsync(client, stopping);
+        HashSet<string> first = [.. present.Where(IsPlaced).Select(static pod => pod.Uid)];
+        _finishedBefore = [.. present.Where(ClaimGroup.HasFinished).Select(static pod => pod.Uid)];
         await UntilAsync($"the pods of {group} have not ended", "run the same command again, with a longer --timeout", async () =>
         {
             KubeObject[] left = [.. (await group.ListPodsAsync(client, stopping))
@@ -151,7 +154,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         return UntilAsync($"the files of {group} are in place, but their pods are not ready",
             $"kapell why --namespace {group.Namespace} pod/NAME", async () =>
         {
-            KubeObject[] pods = await group.ListPodsAsync(client, stopping);
+            KubeObject[] pods = [.. (await group.ListPodsAsync(client, stopping)).ExceptBy(_finishedBefore, static pod => pod.Uid)];
             int well = pods.Count(static pod => (pod.IsReady() && !pod.IsDeleting) || pod.Status.Text("phase") == "Succeeded");
             return well >= wanted ? null : string.Join(", ", pods.Where(static pod => !pod.IsReady()).Select(static pod => pod.Name));
         }, stopping);
