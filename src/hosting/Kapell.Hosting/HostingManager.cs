@@ -148,13 +148,17 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     {
         ClusterFacts facts = _cache.FactsOf(cluster);
         TenantOrder order = _cache.OrderFor(facts);
+
+        // The rotation may be requested while a pod is silent, and this round then sees both.
+        bool IsRotating() => _cache.Find(cluster.Object.Key) is (var now, _)
+            && Math.Max(order.Generation, now.Object.Spec.Long("credentialsGeneration")) > now.Object.Status.Long("credentialsGeneration");
         Dictionary<string, Task<Outcome>> reports = [];
         foreach (KubeObject pod in _cache.PodsOf(cluster).OfType<KubeObject>())
         {
             if (tenant.Token.Length > 0 && _cache.PortOf(pod) is { } port && _cache.PortOf(pod, TenantState.EgressPort) is { } egress)
             {
                 OfferEgress(cluster, tenant, pod, egress);
-                reports[pod.Uid] = _tenants.AskAsync(port, tenant.Token, order, cancellation);
+                reports[pod.Uid] = _tenants.AskAsync(port, tenant.Token, order, IsRotating, cancellation);
             }
         }
 

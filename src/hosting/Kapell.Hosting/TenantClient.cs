@@ -40,6 +40,19 @@ internal sealed class TenantClient(TimeProvider time)
         }
     }
 
+    /// <summary>Asks a replica again if it is silent during a rotation. The manager would restart a pod that is only busy.</summary>
+    public async Task<Outcome> AskAsync(PodPort pod, string token, TenantOrder order, Func<bool> isRotating, CancellationToken cancellation)
+    {
+        const int RotationAttempts = 4;
+        Outcome outcome = await AskAsync(pod, token, order, cancellation);
+        for (int attempt = 1; outcome.Refusal is not null && attempt < RotationAttempts && isRotating(); attempt++)
+        {
+            outcome = await AskAsync(pod, token, order, cancellation);
+        }
+
+        return outcome;
+    }
+
     /// <summary>Asks a replica for its <see cref="TenantState"/>.</summary>
     public async Task<Outcome> AskAsync(PodPort pod, string token, TenantOrder order, CancellationToken cancellation)
     {
