@@ -141,6 +141,9 @@ public sealed class HostingTests(SharedLab shared) : IClassFixture<SharedLab>
         await shop.UntilAsync(static row => row is { Version: "test2", IsHealthy: true });
         lab.Machines.SetWeight(processes: 1);
 
+        // A node pod may get the address of a former replica, and needs a certificate for it.
+        string served = await shop.Inside.RunAsync("kubectl get configmap kapell-apiserver-names --namespace kube-system -o yaml");
+        Assert.DoesNotContain("10.244.", served, StringComparison.Ordinal);
         await shop.Inside.UntilObjectsAsync("secrets", static secrets => secrets is [{ Name: "first" }, { Name: "last" }]);
         await shop.Inside.UntilAsync("^greeting$", "kubectl logs guest");
     });

@@ -59,8 +59,26 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
             await EnsureAsync("", "configmaps", ServedNames.Key, static () => new JsonObject
             {
                 ["metadata"] = new JsonObject { ["name"] = ServedNames.Key.Name, ["namespace"] = ServedNames.Key.Namespace },
-            }, map => ServedNames.Add(map, names), cancellation);
+            }, map => NoteServed(map, names), cancellation);
         }
+    }
+
+    /// <summary>
+    /// A server behind tunnels is a pod of another cluster, and its clients know it by name. Its address later goes to another pod, perhaps
+    /// one of its own nodes, which would then never get a certificate. The approver finds the present addresses among the endpoints.
+    /// </summary>
+    private void NoteServed(JsonObject map, string[] names)
+    {
+        if (context.Options.UsesOnlyTunnels)
+        {
+            string[] former = [.. ServedNames.Of(KubeObject.From(map)).Where(static name => !IPAddress.TryParse(name, out _))];
+            bool IsOfPod(string name) =>
+                name == context.Options.AdvertiseAddress && !(IPAddress.TryParse(name, out IPAddress? own) && IPAddress.IsLoopback(own));
+            names = [.. former, .. names.Where(name => !IsOfPod(name))];
+            map.Remove("data");
+        }
+
+        ServedNames.Add(map, names);
     }
 
     private string[] ReadServedNames()

@@ -9,6 +9,7 @@ using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Tenants;
+using Kapell.Core.Certificates;
 using Kapell.Core.Pods;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
@@ -141,6 +142,24 @@ public sealed class TenantTests
         await new Polling(TimeProvider.System, TimeSpan.FromMinutes(3)).UntilAsync("the setup is not completed", "",
             async () => (await fork.AskAsync()).Faults is { Length: > 0 } fault ? fault : null, None);
         Assert.Single((await copy.ListAsync(Resources.Nodes, "", None)).Items);
+    }
+
+    [Fact]
+    public async Task The_address_of_a_former_control_planes_pod_is_free_for_a_node()
+    {
+        await using HostedTenant tenant = new();
+        await tenant.StartAsync();
+        using (KubeClient earlier = tenant.Connect())
+        {
+            await earlier.SetDataAsync(ServedNames.Key, "names", "10.244.0.8\nformer.test", None);
+        }
+
+        await tenant.StopAsync();
+        await tenant.StartAsync(hasData: true);
+
+        using KubeClient client = tenant.Connect();
+        IReadOnlySet<string> served = ServedNames.Of(await client.GetAsync(Resources.ConfigMaps, ServedNames.Key, None));
+        Assert.Equal(["former.test", "kubernetes"], ((string[])["10.244.0.8", "former.test", "kubernetes"]).Where(served.Contains));
     }
 
     [Fact]
