@@ -71,10 +71,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
     {
         if (context.Options.UsesOnlyTunnels)
         {
-            string[] former = [.. ServedNames.Of(KubeObject.From(map)).Where(static name => !IPAddress.TryParse(name, out _))];
-            bool IsOfPod(string name) =>
-                name == context.Options.AdvertiseAddress && !(IPAddress.TryParse(name, out IPAddress? own) && IPAddress.IsLoopback(own));
-            names = [.. former, .. names.Where(name => !IsOfPod(name))];
+            names = [.. ServedNames.Of(KubeObject.From(map)).Concat(names).Where(static name => !IPAddress.TryParse(name, out _))];
             map.Remove("data");
         }
 

@@ -6,7 +6,7 @@ namespace Kapell.Core.Certificates;
 /// <summary>
 /// The ConfigMap <c>kube-system/kapell-apiserver-names</c>, which lists every name and address that an API server's certificate has ever
 /// held. Clients would trust any certificate for one of them as the API server, so none is issued to anybody else. A hosted cluster
-/// leaves out the addresses of its control plane's pods.
+/// lists only names, because its control plane's addresses are those of pods.
 /// </summary>
 public static class ServedNames
 {
