@@ -75,11 +75,13 @@ public static class ChildProcess
 
     private static async Task<ProcessResult> CollectAsync(Process process, string input, CancellationToken cancellation)
     {
+        // Disposing the process would leave these pipes open until a garbage collection.
+        using StreamReader outputPipe = process.StandardOutput, errorPipe = process.StandardError;
         try
         {
             // Read while writing: a program blocks when a pipe is full. No context is captured, so a caller may block on the task.
-            Task<string> output = process.StandardOutput.ReadToEndAsync(cancellation);
-            Task<string> error = process.StandardError.ReadToEndAsync(cancellation);
+            Task<string> output = outputPipe.ReadToEndAsync(cancellation);
+            Task<string> error = errorPipe.ReadToEndAsync(cancellation);
             await FeedAsync(process, input, cancellation).ConfigureAwait(false);
             await Task.WhenAll(output, error, process.WaitForExitAsync(cancellation)).ConfigureAwait(false);
             return new ProcessResult(process.ExitCode, await output.ConfigureAwait(false), await error.ConfigureAwait(false));
