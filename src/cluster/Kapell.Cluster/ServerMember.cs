@@ -29,6 +29,7 @@ internal sealed class ServerMember
     private Action? _starting;
     private long? _admittedAt, _waitsSince;
     private bool _isUp, _isMarked;
+    private IReadOnlyList<KnownServer> _lastServers = [];
 
     public ServerMember(MachineRole role, Action ensureCertificates)
     {
@@ -53,7 +54,7 @@ internal sealed class ServerMember
     /// <param name="starting">Called when the member may run, so that other work can begin beside it.</param>
     public async Task<string> StartAsync(Action starting, CancellationToken stopping)
     {
-        _starting = starting;
+        (_starting, _lastServers) = (starting, _role.Layout.Record.Read().Servers);
         await _runner.RunAsync(_life, stopping, async wait =>
         {
             TimeSpan waited = await SeekPeersAsync(stopping);
@@ -80,6 +81,7 @@ internal sealed class ServerMember
 
         (Step last, Facts facts) = await _runner.AdvanceAsync(_life, null, stopping);
         SaveServers(facts.Record);
+        await FollowVoterAsync(facts);
         if (last is Wait wait)
         {
             // A damaged member that waits for a quorum fails this duty, so that kapell status shows the reason.
@@ -153,6 +155,23 @@ internal sealed class ServerMember
         _ensureCertificates();
         return _role.Parts.RestartAsync(part => step == KeyStep.Use || IsOfStore(part) || part == "controller-manager"
             || part.StartsWith("kubelet", StringComparison.Ordinal));
+    }
+
+    /// <summary>A learner lists no members, so its API server hears of the voter's new address only through its flags.</summary>
+    private async Task FollowVoterAsync(Facts facts)
+    {
+        if (facts.Survey.Own is not { } own)
+        {
+            return;
+        }
+
+        bool hasMoved = facts.Record.Servers.Any(now => _lastServers.Any(before => before.Name == now.Name && before.Url != now.Url));
+        if (hasMoved && own.IsLearner && !_role.Options.IsHosted && _role.Parts.Find("apiserver") is { IsHeld: false, IsOutdated: true })
+        {
+            await _role.Parts.RestartAsync(static (string part) => part == "apiserver");
+        }
+
+        _lastServers = facts.Record.Servers;
     }
 
     private void SayWhileStarting(string line)
