@@ -2,7 +2,10 @@ using Kapell.SystemTests.Harness;
 
 namespace Kapell.SystemTests;
 
-/// <summary>Of two servers, only one votes. The other's API server depends on that one's store.</summary>
+/// <summary>
+/// In a cluster of two servers, the second store member is a learner. A learner serves no clients, so the second API server uses the first
+/// server's member.
+/// </summary>
 [Trait(Suite.Name, Suite.Slow)]
 public sealed class TwoServerTests
 {
@@ -12,7 +15,7 @@ public sealed class TwoServerTests
         await using MachineLab lab = new();
         await lab.WithWeightAsync(processes: 2, lab.UpAsync(nodes: 0, "--servers=2"));
         Shell second = lab.On("server2");
-        await second.UntilAsync("kubectl create configmap before");
+        await second.UntilAsync("kubectl create configmap before --dry-run=client -o yaml | kubectl apply -f -");
 
         await lab.LabAsync("readdress", "server1");
 
