@@ -157,7 +157,10 @@ internal sealed class ServerMember
             || part.StartsWith("kubelet", StringComparison.Ordinal));
     }
 
-    /// <summary>A learner lists no members, so its API server hears of the voter's new address only through its flags.</summary>
+    /// <summary>
+    /// Restarts the API server beside a learner when another server's address has changed. A learner refuses MemberList, so that API server
+    /// knows the voters' addresses only from its flags. Other changes of the flags need no restart, which would drop every watch.
+    /// </summary>
     private async Task FollowVoterAsync(Facts facts)
     {
         if (facts.Survey.Own is not { } own)
