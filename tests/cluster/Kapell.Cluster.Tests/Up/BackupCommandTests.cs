@@ -631,13 +631,15 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await RunAsync(0, "backup", "save", stick);
         await File.WriteAllTextAsync(Path.Combine(_layout.Volumes, "pvc-db", "row"), "yesterday", None);
         await RunAsync(0, "backup", "save");
+        await CreateAsync(Resources.ConfigMaps, "ConfigMap", "later", ""); // Of two backups of one revision, a restore may take either.
         await RunAsync(0, "backup", "save", "--backup-volumes=false");
         await StopAndLoseStoreAsync();
 
         Assert.EndsWith("exit code 0\n", await RestoreWholeAsync(next.DataDir, stick), StringComparison.Ordinal);
         Directory.Delete(next.Etcd, recursive: true);
-        Assert.Matches("(?s)and in no later backup.*exit code 0", await RestoreWholeAsync(next.DataDir, _layout.Backups, "--at=now"));
+        string said = await RestoreWholeAsync(next.DataDir, _layout.Backups, "--at=now");
 
+        Assert.True(said.Contains("and in no later backup") && said.EndsWith("exit code 0\n", StringComparison.Ordinal), said);
         Assert.Equal("yesterday", await File.ReadAllTextAsync(Path.Combine(next.Volumes, "pvc-db", "row"), None));
     }
 
