@@ -774,9 +774,10 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
     {
         string phrase = BackupPhrase.Ensure(Layout);
         _clock.Jump(TimeSpan.FromMinutes(1));
+        DateTimeOffset now = _clock.GetUtcNow();
         using VolumeRepository repository = new(Layout, phrase, _clock, None);
-        repository.AddSnapshot(ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree, volume, "one", tags, name);
-        return _clock.GetUtcNow();
+        repository.AddSnapshot(ClusterBackup.ReadLinks(backup, phrase)["pvc-a"].Tree, volume, "one", tags, name, now);
+        return now;
     }
 
     private VolumeRestore TryRestore(string backup, string folder)
