@@ -112,6 +112,10 @@ internal sealed class LockCommand(Invocation run, string session)
                 TimeSpan left = Ttl - _time.GetElapsedTime(sent);
                 expired.CancelAfter(left > TimeSpan.Zero ? left : TimeSpan.Zero);
             }
+            catch (ConsulException e) when (e.Status == 404 && _wasAcquired)
+            {
+                return; // The session is destroyed. The command ends as if the lock's monitor had noticed that first.
+            }
             catch (ConsulException e) when (e.Status >= 500)
             {
                 run.Warn($"Failed to renew the session: {e.Message}");
