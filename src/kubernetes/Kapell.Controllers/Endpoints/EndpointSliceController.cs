@@ -23,7 +23,7 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
     private EndpointSliceController(ControllerContext context)
     {
         _writer = new SliceWriter(context.ClientFor("endpointslice-controller"));
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointSlicesBatchPeriod);
         _endpointsMax = context.Options.EndpointsPerSliceMax;
         _nodes = context.Informers.For(Resources.Nodes);

@@ -21,7 +21,7 @@ internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
     private EndpointSliceMirroringController(ControllerContext context)
     {
         _writer = new SliceWriter(context.ClientFor(Name));
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _services = context.Informers.For(Resources.Services);
         _endpoints = context.Informers.For(Resources.Endpoints);
         _slices = context.Informers.For(Resources.EndpointSlices);

@@ -27,7 +27,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     private EndpointsController(ControllerContext context)
     {
         _client = context.ClientFor("endpoint-controller");
-        _queue = context.Queue();
+        _queue = context.WorkloadQueue();
         _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointsBatchPeriod);
         _endpoints = context.Informers.For(Resources.Endpoints);
         _endpoints.AddHandler(new InformerHandler

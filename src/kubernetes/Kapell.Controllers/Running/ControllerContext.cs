@@ -34,7 +34,7 @@ internal sealed class ControllerContext(
 
     public WorkQueue<ObjectKey> Queue() => new(Time);
 
-    /// <summary>For a controller that creates pods. No event tells it that a webhook is back, or that a quota has room again.</summary>
+    /// <summary>For a controller of pods or endpoints. No event tells it that a webhook is back, or that a quota has room.</summary>
     public WorkQueue<ObjectKey> WorkloadQueue() => new(Time) { RetryMax = TimeSpan.FromSeconds(30) };
 
     public WorkQueue<string> UidQueue() => new(Time);
