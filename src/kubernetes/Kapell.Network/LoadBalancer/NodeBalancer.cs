@@ -16,7 +16,11 @@ namespace Kapell.Network.LoadBalancer;
 /// </summary>
 internal sealed class NodeBalancer : IReconciler<string>
 {
+    /// <summary>The condition of a Service that has had an address. Its message is the port that has been taken since.</summary>
+    public const string AddressLost = "kapell.io/AddressLost";
+
     private readonly KubeClient _client;
+    private readonly TimeProvider _time;
     private readonly EventRecorder _events;
     private readonly SharedAddresses _addresses;
     private readonly Func<IReadOnlySet<(string Protocol, int Port)>> _listening;
@@ -33,7 +37,7 @@ internal sealed class NodeBalancer : IReconciler<string>
         KubeClient client, InformerFactory informers, EventRecorder events, string address, bool isShared,
         Func<IReadOnlySet<(string Protocol, int Port)>> listening, TimeProvider time, ILogger log)
     {
-        (_client, _events, _listening, _log) = (client, events, listening, log);
+        (_client, _events, _listening, _time, _log) = (client, events, listening, time, log);
         _others = new OtherBalancers(time);
         _queue = new WorkQueue<string>(time);
         _services = informers.For(Resources.Services, new InformerOptions { Transform = OtherBalancers.NoteOwner });
@@ -73,7 +77,7 @@ internal sealed class NodeBalancer : IReconciler<string>
             else if (!shown.SequenceEqual(wanted))
             {
                 JsonObject json = service.ToNode();
-                json["status"] = new JsonObject { ["loadBalancer"] = SharedAddresses.StatusOf(wanted, "VIP") };
+                json["status"] = StatusOf(wanted, taken, _time.GetUtcNow());
                 try
                 {
                     await _client.UpdateStatusAsync(Resources.Services, service.Key, json, cancellation);
@@ -104,7 +108,8 @@ internal sealed class NodeBalancer : IReconciler<string>
     }
 
     /// <summary>
-    /// Assigns ports to services, oldest first. Returns each service with its conflicting port, or an empty string. Pure.
+    /// Assigns ports to services: first to those that have an address, then to the oldest. Returns each service with its conflicting port,
+    /// or an empty string. Pure.
     /// </summary>
     internal static List<(KubeObject Service, string Taken)> Decide(IEnumerable<KubeObject> services,
         IReadOnlySet<(string Protocol, int Port)> listening)
@@ -112,8 +117,9 @@ internal sealed class NodeBalancer : IReconciler<string>
         Dictionary<(string, int), string> owners = [];
         List<(KubeObject, string)> decided = [];
         foreach (KubeObject service in services.Where(static s => WantsAddress(s) && OtherBalancers.OwnerOf(s) is null)
-            .OrderBy(static s => s.Metadata.Text("creationTimestamp"), StringComparer.Ordinal).ThenBy(static s => s.Key.ToString(),
-                StringComparer.Ordinal))
+            .OrderBy(static s => SharedAddresses.ShownBy(s).Length == 0)
+            .ThenBy(static s => s.Metadata.Text("creationTimestamp"), StringComparer.Ordinal)
+            .ThenBy(static s => s.Key.ToString(), StringComparer.Ordinal))
         {
             (string Protocol, int Port)[] ports = [.. service.Spec.Items("ports").Select(static p => (ProtocolOf(p), (int)p.Long("port")))];
             (string Protocol, int Port) taken =
@@ -139,6 +145,25 @@ internal sealed class NodeBalancer : IReconciler<string>
         from port in decided.Service.Spec.Items("ports")
         where decided.Taken.Length == 0 && ProtocolOf(port) == "TCP"
         select ((int)port.Long("port"), decided.Service);
+
+    /// <summary>Builds the status of a Service whose addresses change.</summary>
+    private static JsonObject StatusOf(IReadOnlyList<string> addresses, string taken, DateTimeOffset now)
+    {
+        JsonObject status = new() { ["loadBalancer"] = SharedAddresses.StatusOf(addresses, "VIP") };
+        if (addresses.Count == 0 && taken.Length > 0)
+        {
+            status["conditions"] = new JsonArray(new JsonObject
+            {
+                ["type"] = AddressLost,
+                ["status"] = "True",
+                ["reason"] = "PortTaken",
+                ["message"] = taken,
+                ["lastTransitionTime"] = KubeTime.Format(now),
+            });
+        }
+
+        return status;
+    }
 
     private void ReportYielded()
     {

@@ -25,6 +25,21 @@ public sealed class NodeBalancerTests
         Assert.False(others.IsClearedOften(service));
     }
 
+    [Fact]
+    public void A_Service_with_an_address_keeps_its_port_against_an_older_one()
+    {
+        static KubeObject Service(string name, string year, string addresses) => new(Encoding.UTF8.GetBytes($$"""
+            {"metadata":{"namespace":"a","name":"{{name}}","creationTimestamp":"{{year}}-01-01T00:00:00Z"},
+             "spec":{"type":"LoadBalancer","ports":[{"port":25}]},"status":{"loadBalancer":{"ingress":[{{addresses}}]} } }
+            """));
+        KubeObject[] services = [Service("older", "2025", ""), Service("mail", "2026", """{"ip":"10.0.0.1"}""")];
+
+        IEnumerable<(string, string)> decided =
+            NodeBalancer.Decide(services, new HashSet<(string, int)>()).Select(static found => (found.Service.Name, found.Taken));
+
+        Assert.Equal([("mail", ""), ("older", "port 25/TCP (by service a/mail)")], decided);
+    }
+
     [Theory]
     [InlineData("kube-system", "")]
     [InlineData("default", "port 80/TCP")]
