@@ -26,6 +26,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
     private JsonObject _sent = [];
     private ServerStatus? _server;
     private bool _wasReady;
+    private string? _labelledUid; // of the Node that has got this kubelet's labels; null without --register-node
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -74,7 +75,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         try
         {
             KubeObject created = await client.CreateAsync(Resources.Nodes, "", withStatus, cancellation);
-            _previous = created.Status;
+            (_previous, _labelledUid) = (created.Status, created.Uid);
             Log.Registered(services.Logger, options.NodeName);
         }
         catch (StatusException)
@@ -85,16 +86,23 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
                 throw;
             }
 
-            // The node exists: update the kubelet's own labels and leave all others alone.
-            // Kubernetes: pkg/kubelet/kubelet_node_status.go updateDefaultLabels
             _previous = there.Status;
-            JsonObject labels = (JsonObject)node["metadata"]!["labels"]!;
-            if (labels.Any(l => there.Labels.GetValueOrDefault(l.Key, "\0") != (string?)l.Value))
-            {
-                JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = labels.DeepClone() } };
-                await client.PatchAsync(Resources.Nodes, there.Key, PatchKind.Merge, patch, cancellation);
-            }
+            await LabelAsync(there, cancellation);
         }
+    }
+
+    /// <summary>Adds the kubelet's labels to a Node object that already exists. Other labels are not changed.</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/kubelet_node_status.go updateDefaultLabels</remarks>
+    private async Task LabelAsync(KubeObject there, CancellationToken cancellation)
+    {
+        JsonObject labels = (JsonObject)NodeObject.New(options, services.Machine)["metadata"]!["labels"]!;
+        if (labels.Any(l => there.Labels.GetValueOrDefault(l.Key, "\0") != (string?)l.Value))
+        {
+            JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = labels.DeepClone() } };
+            await client.PatchAsync(Resources.Nodes, there.Key, PatchKind.Merge, patch, cancellation);
+        }
+
+        _labelledUid = there.Uid;
     }
 
     private async Task SendAsync(RuntimeHealth health, CancellationToken cancellation)
@@ -102,6 +110,11 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         DateTimeOffset now = _time.GetUtcNow();
         // Read the node first, because other components also write to its status.
         KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
+        if (_labelledUid is not null && _labelledUid != there.Uid)
+        {
+            await LabelAsync(there, cancellation); // The Node was deleted and created again between two reports.
+        }
+
         _previous = there.Status;
         JsonObject status = NodeObject.Status(options, services.Machine, health, services.RuntimeAbilities, runtime.Images,
             LookAtPressure(), _previous, now);
