@@ -329,6 +329,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             await (_standbyWatch?.StepAsync(stopping) ?? Task.CompletedTask);
             Array.ForEach(all, static daemon => daemon.TrimLog());
             await InTurnAsync(() => MendBridgeAsync(stopping), stopping);
+            await InTurnAsync(() => Task.Run(_containerd!.RestoreLostCniSettings, stopping), stopping);
         }
     }
 

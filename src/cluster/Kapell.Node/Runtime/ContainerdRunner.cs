@@ -19,6 +19,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(5), StopMax = TimeSpan.FromSeconds(10);
     private static readonly byte[] Http2Preface = [.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, 0, 0, 0, 4, 0, 0, 0, 0, 0]; // empty SETTINGS
     private readonly Daemon _daemon = new NodeDaemons(layout).Containerd;
+    private byte[]? _cniSettings; // null if another CNI provides the pod network
 
     /// <summary>Generous, because containerd reads all its containers first, and a failure ends it at once.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(90);
@@ -37,6 +38,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 
     private string ConfigFile => ConfigFileOf(layout);
 
+    private string CniFile => Path.Combine(layout.Cni, "net.d", "10-kapell.conflist");
+
     private string LogFile => _daemon.LogFile;
 
     /// <param name="masquerade">True if the CNI bridge plugin masquerades pod egress. False if the component routes does that, or
@@ -51,7 +54,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         new RegistryHosts(layout, settings, mirrorPort).Write();
         if (settings.HasOwnNetwork)
         {
-            WriteCni(podCidr, masquerade);
+            _cniSettings = CniSettings(podCidr, masquerade);
+            WriteCni(_cniSettings);
         }
         else
         {
@@ -96,6 +100,15 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         {
             UnsyncedFile.Replace(ConfigFile, before); // kapell down needs a containerd that starts
             throw;
+        }
+    }
+
+    /// <summary>Writes the pod network's settings again if their file is gone or empty, which makes the node NotReady.</summary>
+    public void RestoreLostCniSettings()
+    {
+        if (_cniSettings is not null && new FileInfo(CniFile) is not { Exists: true, Length: > 0 })
+        {
+            WriteCni(_cniSettings);
         }
     }
 
@@ -234,10 +247,14 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         return fault ?? lines.LastOrDefault() ?? "(its log is empty)";
     }
 
-    private void WriteCni(string podCidr, bool masquerade)
+    private void WriteCni(byte[] settings)
     {
-        string folder = Path.Combine(layout.Cni, "net.d");
-        Directory.CreateDirectory(folder);
+        Directory.CreateDirectory(Path.GetDirectoryName(CniFile)!);
+        UnsyncedFile.Replace(CniFile, settings, DurableFile.Public);
+    }
+
+    private byte[] CniSettings(string podCidr, bool masquerade)
+    {
         string settings = $$"""
             {
               "cniVersion": "0.4.0",
@@ -261,7 +278,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
               ]
             }
             """;
-        UnsyncedFile.Replace(Path.Combine(folder, "10-kapell.conflist"), Encoding.UTF8.GetBytes(settings), DurableFile.Public);
+        return Encoding.UTF8.GetBytes(settings);
     }
 
     /// <summary>Another CNI's installer brings only its own plugin, and expects the basic ones beside it.</summary>
