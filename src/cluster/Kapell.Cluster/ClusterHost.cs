@@ -194,6 +194,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         _role.Api.Dispose();
         _role.Setup.Dispose();
         _role.Store.Dispose();
+        _role.Peers.Dispose();
         await _role.Parts.DisposeAsync();
         if (NextProgram is { } next && _role.Nodes?.Traffic is { } traffic)
         {

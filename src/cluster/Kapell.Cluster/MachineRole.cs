@@ -41,6 +41,10 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
     public KeptClient<EtcdClient> Store { get; } = new(new ClusterLayout(options.DataDir),
         new StoreMembers(new ClusterLayout(options.DataDir), options.EtcdPort, time).ConnectToOwn);
 
+    /// <summary>The clients of the other members for duties. The host disposes them.</summary>
+    public KeptMembers Peers { get; } = new(new ClusterLayout(options.DataDir),
+        new StoreMembers(new ClusterLayout(options.DataDir), options.EtcdPort, time).ConnectTo);
+
     /// <summary>The ports that must be free, each with its flag.</summary>
     public abstract IEnumerable<(string Flag, int Port)> Ports { get; }
 

@@ -38,7 +38,7 @@ internal sealed class ServerMember
         _life = new ServerLife(_mark?.Text is null ? null : _mark.File, StartLimit.Of(role.Options));
         _runner = new OperationRunner(role.Options, role.Time, line => (_isUp ? role.Parts.Say : (Action<string>)SayWhileStarting)(line))
         {
-            Members = new StoreMembers(role.Layout, role.Options.EtcdPort, role.Time) { Own = role.Store },
+            Members = new StoreMembers(role.Layout, role.Options.EtcdPort, role.Time) { Own = role.Store, Others = role.Peers },
             Member = State,
             PeerUrl = () => role.Plan.PeerUrl,
             PerformHostStep = PerformAsync,

@@ -1,4 +1,7 @@
+using Grpc.Core;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
 using Xunit;
 
 namespace Kapell.Cluster.Tests;
@@ -23,5 +26,23 @@ public sealed class KeptClientTests : IDisposable
         Assert.Equal((false, false, true), (first.CanRead, second.CanRead, third.CanRead));
         kept.Dispose();
         Assert.False(third.CanRead);
+    }
+
+    [Fact]
+    public async Task A_member_counts_as_silent_only_if_a_new_connection_fails()
+    {
+        const string Url = "http://127.0.0.1:1"; // never dialled, because the reads below make no call
+        CancellationToken token = TestContext.Current.CancellationToken;
+        RpcException reset = new(new Status(StatusCode.Unavailable, "reset"));
+        using KeptMembers members = new(_layout, static url => new(new EtcdClientOptions { Endpoints = [url] }, TimeProvider.System));
+        EtcdClient first = await members.ReadAsync(Url, Task.FromResult, token);
+        Assert.Same(first, await members.ReadAsync(Url, Task.FromResult, token));
+
+        EtcdClient second = await members.ReadAsync(Url, client => client == first ? throw reset : Task.FromResult(client), token);
+        Assert.Same(second, await members.ReadAsync(Url, Task.FromResult, token));
+
+        members.KeepOnly([]);
+        Assert.NotSame(second, await members.ReadAsync(Url, Task.FromResult, token));
+        await Assert.ThrowsAsync<RpcException>(() => members.ReadAsync<int>(Url, _ => throw reset, token));
     }
 }

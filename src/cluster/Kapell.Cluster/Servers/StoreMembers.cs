@@ -21,6 +21,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     /// <summary>Null connects for each call.</summary>
     public KeptClient<EtcdClient>? Own { get; init; }
 
+    /// <summary>The clients with which a server asks the other members. Null connects for each call.</summary>
+    public KeptMembers? Others { get; init; }
+
     /// <summary>The client URLs of all members as last seen, this one's included.</summary>
     public IReadOnlyList<string> Known => [.. layout.Record.Read().Servers.Select(static s => s.Url)];
 
@@ -31,7 +34,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         KeyFile = layout.PkiFile("apiserver-etcd-client.key"),
     };
 
-    public EtcdClient ConnectToOwn() => new(Options([LocalUrl]) with { SendsPings = false }, time);
+    public EtcdClient ConnectToOwn() => ConnectTo(LocalUrl);
+
+    public EtcdClient ConnectTo(string url) => new(Options([url]) with { SendsPings = false }, time);
 
     /// <summary>Runs calls on a client of these endpoints.</summary>
     public async Task<T> UseAsync<T>(IReadOnlyList<string> endpoints, Func<EtcdClient, Task<T>> use)
@@ -66,6 +71,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
             answers = await AskNewAsync(survey.Named(port));
         }
         while (answers.Length > 0);
+        Others?.KeepOnly(asked);
         return survey;
     }
 
@@ -118,7 +124,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     {
         try
         {
-            return await UseAsync([url], ask);
+            return Others is null || url == LocalUrl ? await UseAsync([url], ask) : await Others.ReadAsync(url, ask, stopping);
         }
         catch (RpcException) when (!stopping.IsCancellationRequested)
         {
