@@ -4,6 +4,7 @@ using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
@@ -25,6 +26,7 @@ internal sealed class VolumeList(ClusterLayout layout, KubeClient client, string
         if (format.IsJson)
         {
             format.Print(output, claims, static _ => "", claim => JsonOf(claim, used[claim.Claim.Volume], now));
+            await NameUncopiedAsync(Console.Error, stopping);
             return;
         }
 
@@ -41,6 +43,17 @@ internal sealed class VolumeList(ClusterLayout layout, KubeClient client, string
             output.WriteLine("! has no recent copy on another machine or in a bucket\n"
                 + $"  next: kapell up --backup-volumes, or the claim's annotation {CopyPeriod.Annotation}=1h. A claim on the only server "
                 + "also needs kapell backup copy-to");
+        }
+
+        await NameUncopiedAsync(output, stopping);
+    }
+
+    private async Task NameUncopiedAsync(TextWriter output, CancellationToken stopping)
+    {
+        IEnumerable<ProblemException> lost = (await LocalClaims.ListLostAsync(client, stopping)).Select(UncopiedClaims.Describe);
+        foreach (ProblemException uncopied in lost.Concat(await UncopiedClaims.FindIdlePeriodsAsync(client, stopping)))
+        {
+            output.WriteLine(ProblemException.Show(uncopied));
         }
     }
 

@@ -7,7 +7,6 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
-using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Status;
@@ -126,12 +125,20 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         List<VolumeMove> moves = [];
         HashSet<LocalClaim> seen = [];
         bool leavesClaims = false;
-        foreach (LocalClaim claim in (await LocalClaims.ListAsync(client, stopping)).Where(c => c.Node == node && !seen.Contains(c)))
+        IReadOnlyList<LocalClaim> withVolume = await LocalClaims.ListAsync(client, stopping);
+        IEnumerable<LocalClaim> all = withVolume.UnionBy(await LocalClaims.ListLostAsync(client, stopping), static claim => claim.Volume);
+        foreach (LocalClaim claim in all.Where(c => c.Node == node && !seen.Contains(c)))
         {
             string names = claim.Name;
             seen.Add(claim);
             try
             {
+                if (!withVolume.Contains(claim))
+                {
+                    ProblemException lost = UncopiedClaims.Describe(claim);
+                    throw new UpException(lost.Why, lost.NextStep);
+                }
+
                 if (!volumes.ContainsKey(claim))
                 {
                     throw new UpException($"{node} has the volume {claim.Volume}, whose claim {claim.Name} is deleted",
@@ -160,7 +167,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         async Task RemoveAsync()
         {
             // The claims that were seen and are left are ephemeral, or given up. A new one makes the removal refuse.
-            bool hasNewClaim = (await LocalClaims.ListAsync(client, stopping)).Any(claim => claim.Node == node && !seen.Contains(claim));
+            bool hasNewClaim = (await LocalClaims.ListWithLostAsync(client, stopping)).Any(c => c.Node == node && !seen.Contains(c));
             await remove(!hasNewClaim, stopping);
         }
 
@@ -226,7 +233,13 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
 
         if (IsConfirmed && !IsDryRun && moves.SelectMany(static move => move.Doubts).FirstOrDefault() is { } doubt)
         {
-            throw new UpException($"nothing has moved, because {doubt}", "start that node; or confirm the older files, without --yes");
+            throw new UpException($"nothing has moved, because {doubt}", "mend that; or confirm these files, without --yes");
+        }
+
+        if (IsConfirmed && !IsDryRun && moves.Find(static move => move.IsMixed) is { } mixed)
+        {
+            throw new UpException($"nothing has moved, because {mixed.Group} would get files of different moments",
+                "confirm that, without --yes");
         }
 
         if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0 || move.Erasure is not null)))
@@ -239,7 +252,13 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         List<Func<CancellationToken, Task>> starts = [];
         foreach (VolumeMove move in moves)
         {
-            starts.Add(await mover.RunAsync(move, scratch, stopping));
+            Func<CancellationToken, Task> start = await mover.RunAsync(move, scratch, stopping);
+            if (moves.SkipWhile(earlier => earlier != move).Skip(1).Any(move.StopsReplicaOf))
+            {
+                await start(stopping);
+            }
+
+            starts.Add(start);
         }
 
         await then();
@@ -262,7 +281,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         ClaimRewind rewind = new(client, layout, Timeout, time, output)
         {
             Progress = Console.Error.WriteLine,
-            IsResumed = claims.Any(claim => VolumeHold.Of(volumes[claim]) is not null),
+            Command = RestoreCommandOf(claims, at),
         };
         (ClaimGroup group, bool keepsFiles, string? erasure) = await rewind.CheckAsync(copies, stopsPods: replaces, stopping);
         string fate = keepsFiles ? $"{first.Node} keeps its present files in volumes/.deleted for a week, while there is room"
@@ -288,6 +307,14 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
                 : rewind.CreateAsync(ClaimGroup.KeyOf(TargetOf(first)), first, volumes[first], copies[first], scratch, stopping));
             Array.ForEach(claims, claim => output.WriteLine(VisibleText.Line($"{TargetOf(claim)} is restored")));
         }
+    }
+
+    private string RestoreCommandOf(LocalClaim[] claims, DateTimeOffset at)
+    {
+        string moment = at == Timeline.End ? "" : $" --at {KubeTime.Format(at)}";
+        string damage = AcceptsDamage ? $" --{ClusterBackup.AcceptDamageFlag}" : "";
+        string alone = IsAlone ? $" --{RewindChoice.AloneFlag}" : "";
+        return $"kapell volumes restore {string.Join(' ', claims.Select(static claim => claim.Name))}{moment}{damage}{alone}";
     }
 
     /// <summary>A cluster that has never invited a machine lacks the workers' rights, which its own kubelet needs for this.</summary>

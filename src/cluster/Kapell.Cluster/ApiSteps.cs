@@ -53,7 +53,7 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
             facts = facts with { Skew = await new NodeClocks(client, time).ReadSkewAsync(ready, stopping) };
         }
 
-        return operation.NeedsClaims ? facts with { Claims = await LocalClaims.ListAsync(client, stopping) } : facts;
+        return operation.NeedsClaims ? facts with { Claims = await LocalClaims.ListWithLostAsync(client, stopping) } : facts;
     }
 
     /// <returns>A line for the user; empty for none.</returns>

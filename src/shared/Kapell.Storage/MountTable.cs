@@ -78,6 +78,11 @@ public static class MountTable
     public static bool IsBoundToItself(string path) => RealPath(path) is var real && Holding(real) is [.., var outer, var own]
         && own[4] == real && outer[4] != real && own[2] == outer[2] && own[3] == Path.Join(outer[3], Path.GetRelativePath(outer[4], real));
 
+    /// <summary>True if the mount that holds a path shows a folder that has been deleted since.</summary>
+    [SupportedOSPlatform("linux")]
+    internal static bool ShowsDeletedFolder(string path) =>
+        Holding(RealPath(path)).LastOrDefault()?[3].EndsWith("//deleted", StringComparison.Ordinal) == true;
+
     /// <summary>The mounts on a path and on its ancestors, the innermost and newest last.</summary>
     private static string[][] Holding(string real) =>
         [.. Mounts().Where(m => (real + "/").StartsWith(m[4].TrimEnd('/') + "/", StringComparison.Ordinal))

@@ -19,6 +19,7 @@ public sealed class StuckWorkloadTests
         await WorkloadsThatCannotComeBackAreNamedAsync(server);
         await PodsThatDoNotEndAndAnOperatorsAreNamedAsync(server);
         await PodsThatRunAndDoHarmAreNamedAsync(server);
+        await ServicesThatReachNoPodAreNamedAsync(server);
         await ABrokenNftIsNamedAsync(server);
         await TheMachinesOwnDnsStopsNoStartAsync(server);
         await NoBackupGoesBelowAnUnmountedDiskAsync(server);
@@ -160,6 +161,21 @@ public sealed class StuckWorkloadTests
         await server.RunAsync("kubectl scale deployment/edge --replicas 1");
         await server.UntilAsync("kubectl exec deployment/edge -- ls /v/kept");
         await server.RunAsync("kubectl delete deployment/edge");
+    }
+
+    private static async Task ServicesThatReachNoPodAreNamedAsync(Shell server)
+    {
+        await server.RunAsync("""
+            kubectl create service loadbalancer mail --tcp 2525 && kubectl wait --for=jsonpath={.status.loadBalancer.ingress} service/mail
+            kubectl run thief --image busybox --image-pull-policy IfNotPresent --overrides '{"spec": {"hostNetwork": true}}' \
+              -- httpd -f -p 2525
+            kubectl wait --for=condition=Ready pod/thief --timeout=3m
+            """);
+        await server.UntilRefusesAsync("the Service default/mail has lost its address, because port 2525/TCP is taken",
+            "kubectl annotate service mail --overwrite poke=$(date +%s) && kapell status");
+        await server.RunAsync("kubectl delete pod thief --now && kubectl annotate service mail --overwrite poke=again");
+        await server.UntilAsync("kapell status");
+        await server.RunAsync("kubectl delete service mail");
     }
 
     private static async Task ABrokenNftIsNamedAsync(Shell server)

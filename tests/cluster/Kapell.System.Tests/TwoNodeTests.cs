@@ -114,8 +114,9 @@ public sealed class TwoNodeTests
             {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: waits},
               spec: {storageClassName: local-path, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
             """);
-        await server.RunAsync("kubectl -n kube-system delete service kube-dns");
-        await server.RefusesAsync("(?s)kube-dns was deleted.*default/site is not served.*default/waits gets no volume", "kapell status");
+        await server.RunAsync("kubectl -n kube-system delete service kube-dns && kubectl delete clusterrole system:kapell-ingress");
+        await server.RefusesAsync("(?s)kube-dns was deleted.*default/site is not served.*default/waits gets no volume.*kapell-ingress or",
+            "kapell status");
 
         string next = Regex.Match((await server.TryAsync("kapell status")).Output, "creates it again: (.*)").Groups[1].Value;
         await server.RunAsync(next + " --detach");
@@ -328,10 +329,11 @@ public sealed class TwoNodeTests
         await server.UntilAsync("^1 true ", Run);
         string id = (await server.RunAsync(Run)).Trim().Split('/')[^1];
         await node.RunAsync($"""
-            cd /var/lib/kapell/containerd; rm -r config.toml root/io.containerd.grpc.v1.cri/containers/{id}
+            cd /var/lib/kapell/containerd; rm -r config.toml ../cni/net.d root/io.containerd.grpc.v1.cri/containers/{id}
             kill -KILL $(head -1 containerd.pid)
             """);
         await server.UntilAsync("^2 true ", Run);
+        await node.UntilAsync("test -s /var/lib/kapell/cni/net.d/10-kapell.conflist");
     }
 
     /// <summary>A process that shares the host's process IDs does not take its children along.</summary>

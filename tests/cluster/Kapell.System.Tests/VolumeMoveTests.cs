@@ -40,6 +40,12 @@ public sealed class VolumeMoveTests
             spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
         """;
 
+    /// <summary>The arguments of <c>kubectl patch</c> that hold a volume, as a killed command does.</summary>
+    private const string Hold = """
+        --type json -p '[{"op": "add", "path": "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/-",
+          "value": {"key": "kapell.io/held-by", "operator": "In", "values": ["ended"]}}]'
+        """;
+
     private const string Place = "kubectl get pod db-0 -o 'jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}'";
     private const string Folders = "ls /var/lib/kapell/volumes | wc -l";
     private const string OldestCopy = "kapell volumes -o json | grep -o '\"time\":\"[^\"]*' | cut -d'\"' -f4 | sort | head -1";
@@ -60,6 +66,7 @@ public sealed class VolumeMoveTests
         await AKilledMoveIsNamedAndCalledOffAsync(server, node);
         await AnUndoFindsAMovedVolumeAsync(server, node);
         await ACopyIsRestoredAsync(server, node);
+        await ADeletedFolderStopsItsPodUntilItIsRestoredAsync(server, node);
         await ADeadNodesVolumesComeFromTheirCopyAsync(lab, server);
         await AServerOfAnotherNameTakesTheRestoredVolumesAsync(server);
     }
@@ -89,17 +96,19 @@ public sealed class VolumeMoveTests
         await server.RefusesAsync("move default/left node2 takes the folder that is there", "kapell volumes move default/left server");
 
         // The same after a restore to the middle of a move, which status offers to call off.
-        await server.RunAsync("""
-            kubectl patch $(kubectl get pv -oname) --type json -p '[{"op": "add",
-              "path": "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/-",
-              "value": {"key": "kapell.io/held-by", "operator": "In", "values": ["ended"]}}]'
-            """);
+        await server.RunAsync($"kubectl patch $(kubectl get pv -oname) {Hold}");
         await server.RefusesAsync("move default/left node2 takes the folder that is there", "kapell volumes move default/left node1");
         await server.UntilAsync("kapell volumes move default/left node2 --yes");
         await server.RunAsync("kapell backup save /tmp/left.backup --backup-volumes");
 
         await lab.LabAsync("kill", "node2");
         await server.RefusesAsync("first kapell remove node2 --abandon-volumes", Restore);
+
+        // After a restore to before a move, the claim's node may be gone for good.
+        await lab.On("node1").RunAsync($"mkdir {folder} && echo moved >{folder}/file");
+        await server.SaysAsync("goes to node1 with the files that are there", "kapell remove node2 --move-volumes --dry-run");
+        await lab.On("node1").RunAsync($"rm -r {folder}");
+
         await server.RunAsync("kapell remove node2 --abandon-volumes");
         await server.SaysAsync("node2 is removed, so its files come from the backup to server", Restore);
         await server.SaysAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
@@ -320,18 +329,20 @@ public sealed class VolumeMoveTests
 
     private static async Task AKilledMoveIsNamedAndCalledOffAsync(Shell server, Shell node)
     {
-        // The pod's end waits for this finalizer, so the kill comes while the claims are held.
-        await server.RunAsync("""
-            kubectl patch pod db-0 -p '{"metadata": {"finalizers": ["test/hold"]}}'
-            kapell volumes move default/rows-db-0 server & move=$!
-            until kubectl get pod db-0 -o 'jsonpath={.metadata.deletionTimestamp}' | grep -q .; do sleep 0.1; done
-            kill -KILL $move; kubectl patch pod db-0 -p '{"metadata": {"finalizers": null}}'
-            """);
+        await KillWhileHoldingAsync(server, "kapell volumes move default/rows-db-0 server");
         await server.UntilRefusesAsync("next: kapell volumes move default/(log|rows|tmp)-db-0 node1;", "kapell status");
         await server.RunAsync("kapell volumes move default/rows-db-0 node1");
         await server.UntilAsync("^node1 true$", Place);
         await node.SaysAsync("^3$", Folders);
     }
+
+    /// <summary>The pod's end waits for a finalizer, so the kill comes while the claims are held.</summary>
+    private static async Task KillWhileHoldingAsync(Shell server, string command) => await server.RunAsync($$$"""
+        kubectl patch pod db-0 -p '{"metadata": {"finalizers": ["test/hold"]}}'
+        {{{command}}} & holder=$!
+        until kubectl get pod db-0 -o 'jsonpath={.metadata.deletionTimestamp}' | grep -q .; do sleep 0.1; done
+        kill -KILL $holder; kubectl patch pod db-0 -p '{"metadata": {"finalizers": null}}'
+        """);
 
     private static async Task AnUndoFindsAMovedVolumeAsync(Shell server, Shell node)
     {
@@ -384,11 +395,37 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl uncordon node1");
         await server.UntilAsync(restore + " --dry-run");
         await server.RefusesAsync("nothing was changed", restore + " </dev/null");
+
+        // No move ends the hold of a killed restore, whose claims may have files of two moments.
+        await KillWhileHoldingAsync(server, restore + " --yes");
+        await server.UntilRefusesAsync("next: kapell volumes restore default/rows-db-0 default/log-db-0 --at", "kapell status");
+        await server.RefusesAsync("a restore of .* has not ended", "kapell volumes move default/rows-db-0 server");
+        await server.RefusesAsync("a restore of .* has not ended", "kapell volumes move default/rows-db-0 node1");
+
+        // A restore of the whole cluster would end that hold too. So a node changes the first claim only if it can change the second.
+        string obstacle = $"/var/lib/kapell/volumes/{foreign}/obstacle";
+        await node.RunAsync($"mkdir {obstacle} && mount -t tmpfs none {obstacle}");
+        await server.RefusesAsync("obstacle is a mount point", restore + " --yes");
+        await node.RunAsync($"umount {obstacle} && grep -x third /var/lib/kapell/volumes/*/mark");
         await server.RunAsync(restore + " --yes");
-        await server.SaysAsync("^second$", Mark);
+        await server.UntilAsync("^second$", Mark);
         await server.RunAsync("kubectl exec db-0 -- test ! -e /log/later");
         await node.RunAsync("grep -x third /var/lib/kapell/volumes/.deleted/*/mark");
         await server.UntilAsync("^3$", "kubectl get pv -o name | wc -l");
+    }
+
+    private static async Task ADeletedFolderStopsItsPodUntilItIsRestoredAsync(Shell server, Shell node)
+    {
+        string volume = (await server.RunAsync("kubectl get pvc rows-db-0 -o 'jsonpath={.spec.volumeName}'")).Trim();
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        await node.UntilAsync($"rm -r /var/lib/kapell/volumes/{volume}");
+        await server.RunAsync("kubectl annotate pod db-0 sync=now");
+        await server.UntilRefusesAsync("had the files of the claim default/rows-db-0", "kapell status");
+
+        // The log has no partner of its moment now, so no restore may take this copy for whole.
+        await server.RefusesAsync("another claim of its pod has lost its folder", "kapell backup save --backup-volumes");
+        await server.RunAsync("kapell volumes restore default/rows-db-0 default/log-db-0 --yes");
+        await server.UntilAsync("^second$", Mark);
     }
 
     private static async Task ADeadNodesVolumesComeFromTheirCopyAsync(MachineLab lab, Shell server)
@@ -420,6 +457,13 @@ public sealed class VolumeMoveTests
         await lab.LabAsync("kill", "node1");
         await server.RefusesAsync("--move-volumes", "kapell remove node1");
         await server.RefusesAsync("ago; what was written on node1 since then is lost", "kapell remove node1 --move-volumes </dev/null");
+
+        // A killed move has delivered one claim, whose files would not fit the copy of the other.
+        await server.RunAsync($$"""
+            volume=$(kubectl get pvc rows-db-0 -o 'jsonpath={.spec.volumeName}')
+            kubectl patch pv $volume {{Hold}}
+            mkdir /var/lib/kapell/volumes/$volume && echo received >/var/lib/kapell/volumes/$volume/mark
+            """);
         await server.SaysAsync("tmp-db-0 has no copy, and starts EMPTY on server", "kapell remove node1 --move-volumes --yes");
         await server.SaysAsync("^server true$", Place);
         await server.SaysAsync("^last$", Mark);

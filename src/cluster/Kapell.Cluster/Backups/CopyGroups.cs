@@ -16,9 +16,9 @@ internal sealed record CopyGroups(
     /// <summary>True for a claim that this backup has dealt with.</summary>
     public Predicate<LocalClaim> IsSaved { get; init; } = static _ => false;
 
-    /// <summary>Returns a claim, and then the others of its group.</summary>
+    /// <summary>Returns a claim and then the others of its group, and whether one is left out because its folder is missing.</summary>
     /// <param name="mounted">What <see cref="MountedWithAsync"/> has returned for the claim.</param>
-    public async Task<LocalClaim[]> OfAsync(LocalClaim first, string[] mounted)
+    public async Task<(LocalClaim[] Claims, bool LacksOne)> OfAsync(LocalClaim first, string[] mounted)
     {
         List<LocalClaim> group = [first];
         HashSet<LocalClaim> seen = [first];
@@ -37,7 +37,7 @@ internal sealed record CopyGroups(
             }
         }
 
-        return [.. group];
+        return ([.. group], seen.Count > group.Count);
     }
 
     private IEnumerable<LocalClaim> NeighboursOf(LocalClaim claim, string[] mounted)

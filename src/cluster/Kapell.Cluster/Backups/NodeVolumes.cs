@@ -92,7 +92,7 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         stamps.Position = 0;
         using CancellationTokenSource deadline = new(SilenceMax + TimeSpan.FromSeconds(stamps.Length / SlowLineBytesPerSecond), time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
-        LocalClaim all = claims[0] with { Volume = string.Join(',', claims.Select(static claim => claim.Volume)) };
+        LocalClaim all = Joined(claims);
         using HttpRequestMessage request = new(HttpMethod.Post, RouteOf(all, "/copy")) { Content = new StreamContent(stamps) };
         using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
         await DemandAsync(answer, all, deadline.Token);
@@ -187,38 +187,15 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     /// <param name="entries">Their enumeration may block, and has ended when this returns.</param>
     /// <param name="hold">The volume's <see cref="VolumeHold"/>, with which its files are replaced. Null: it must have none.</param>
     /// <returns>How the volume on the node differs from the tree; null if it does not.</returns>
-    public async Task<string?> FillAsync(LocalClaim claim, IEnumerable<TreeEntry> entries, string? hold, CancellationToken stopping)
-    {
-        using CancellationTokenSource deadline = new(Timeout.InfiniteTimeSpan, time);
-        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
-        Pipe pipe = new(new PipeOptions(pauseWriterThreshold: 1 << 20, resumeWriterThreshold: 1 << 19, minimumSegmentSize: 64 << 10));
-        Task writing = Task.Run(() => Upload.Write(entries, pipe.Writer, deadline), CancellationToken.None);
-        try
-        {
-            StreamContent body = new(pipe.Reader.AsStream(), Extent.BytesMax);
-            using HttpRequestMessage request = new(HttpMethod.Put, RouteOf(claim, "")) { Content = body };
-            request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
-            if (hold is not null)
-            {
-                request.Headers.Add(VolumeHold.Header, hold);
-            }
+    public async Task<string?> FillAsync(LocalClaim claim, IEnumerable<TreeEntry> entries, string? hold, CancellationToken stopping) =>
+        await PutAsync(claim, "", entries, hold, stopping) is { Length: > 0 } difference ? difference : null;
 
-            using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
-            await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
-            string text = await answer.Content.ReadAsStringAsync(deadline.Token);
-            if (!answer.IsSuccessStatusCode)
-            {
-                throw new IOException($"node {claim.Node} has not taken the files (HTTP {(int)answer.StatusCode}): {text.Trim()}");
-            }
-
-            return text.Length > 0 ? text : null;
-        }
-        finally
-        {
-            await deadline.CancelAsync();
-            await writing; // A fault of the tree has broken the request off, and is the one to report.
-        }
-    }
+    /// <summary>Replaces the files of some held volumes of one node. The node changes none before it has the trees of all.</summary>
+    /// <param name="entries">A <see cref="VolumePart"/> and a tree for each claim, in their order.</param>
+    /// <returns>For each claim, how its volume differs from the tree; empty if it does not.</returns>
+    public async Task<string[]> ReplaceAsync(
+        IReadOnlyList<LocalClaim> claims, IEnumerable<TreeEntry> entries, string hold, CancellationToken stopping) =>
+        (await PutAsync(Joined(claims), "/replacement", entries, hold, stopping)).Split('\n');
 
     /// <summary>Measures a volume, which may be missing, and its node's disk.</summary>
     public async Task<VolumeUsage> MeasureAsync(LocalClaim claim, TimeSpan within, CancellationToken stopping)
@@ -284,6 +261,40 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         return (ContentOf(answer), IsTar(answer), answer.Headers.Contains(DeletedVolumes.Header));
     }
 
+    private async Task<string> PutAsync(
+        LocalClaim claim, string ending, IEnumerable<TreeEntry> entries, string? hold, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(Timeout.InfiniteTimeSpan, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        Pipe pipe = new(new PipeOptions(pauseWriterThreshold: 1 << 20, resumeWriterThreshold: 1 << 19, minimumSegmentSize: 64 << 10));
+        Task writing = Task.Run(() => Upload.Write(entries, pipe.Writer, deadline), CancellationToken.None);
+        try
+        {
+            StreamContent body = new(pipe.Reader.AsStream(), Extent.BytesMax);
+            using HttpRequestMessage request = new(HttpMethod.Put, RouteOf(claim, ending)) { Content = body };
+            request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
+            if (hold is not null)
+            {
+                request.Headers.Add(VolumeHold.Header, hold);
+            }
+
+            using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+            string text = await ReadTextAsync(answer, deadline.Token);
+            if (!answer.IsSuccessStatusCode)
+            {
+                string reason = answer.StatusCode == HttpStatusCode.NotFound ? "it is removed, or runs an older program" : text.Trim();
+                throw new IOException($"node {claim.Node} has not taken the files (HTTP {(int)answer.StatusCode}): {reason}");
+            }
+
+            return text;
+        }
+        finally
+        {
+            await deadline.CancelAsync();
+            await writing; // A fault of the tree has broken the request off, and is the one to report.
+        }
+    }
+
     /// <summary>Opens a file without a name, so that no crash leaves a volume's files behind.</summary>
     private FileStream OpenSpool()
     {
@@ -310,6 +321,9 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         return answer;
     }
 
+    private static LocalClaim Joined(IReadOnlyList<LocalClaim> claims) =>
+        claims[0] with { Volume = string.Join(',', claims.Select(static claim => claim.Volume)) };
+
     private static Uri RouteOf(LocalClaim claim, string ending) => new(
         $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}{ending}",
         UriKind.Relative);
@@ -328,12 +342,18 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
                 throw new MissingRouteException($"node {claim.Node} is removed, or runs an older program");
             }
 
-            await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline);
-            byte[] body = await answer.Content.ReadAsByteArrayAsync(deadline);
-            string reason = answer.Content.Headers.ContentType?.MediaType == "application/json" && body is [(byte)'{', ..]
-                ? new KubeObject(body).Root.Text("message") : Encoding.UTF8.GetString(body).Trim();
+            string reason = (await ReadTextAsync(answer, deadline)).Trim();
             throw new IOException($"node {claim.Node} is unreachable or refuses (HTTP {(int)answer.StatusCode}): {reason}");
         }
+    }
+
+    /// <summary>Reads a kubelet's short answer, or the message of the API server's Status.</summary>
+    private static async Task<string> ReadTextAsync(HttpResponseMessage answer, CancellationToken deadline)
+    {
+        await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline);
+        byte[] body = await answer.Content.ReadAsByteArrayAsync(deadline);
+        return answer.Content.Headers.ContentType?.MediaType == "application/json" && body is [(byte)'{', ..]
+            ? new KubeObject(body).Root.Text("message") : Encoding.UTF8.GetString(body);
     }
 
     private sealed class MissingRouteException(string message) : IOException(message);

@@ -157,8 +157,9 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
                 return await IsDeletedAsync(claim, stopping) ? null : Missing;
             }
 
-            LocalClaim[] whole = found is null ? [claim] : await GroupOfAsync(claim, companions, nodes, stopping);
-            if (_saved.ContainsKey(claim.Volume) || (claim.Node == _server && companions.Length == 0 && whole.Length == 1))
+            (LocalClaim[] whole, bool lacksOne) = found is null ? ([claim], false) : await GroupOfAsync(claim, companions, nodes, stopping);
+            bool isAlone = companions.Length == 0 && whole.Length == 1 && !lacksOne;
+            if (_saved.ContainsKey(claim.Volume) || (claim.Node == _server && isAlone))
             {
                 return null;
             }
@@ -171,7 +172,7 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
             }
 
             LocalClaim[] group = [.. whole.ExceptBy(_saved.Keys, static c => c.Volume)];
-            string? whyMixed = await WhyMixedAsync(whole, stopping);
+            string? whyMixed = lacksOne ? "another claim of its pod has lost its folder" : await WhyMixedAsync(whole, stopping);
             if (_apart.Contains(claim.Volume) || !await TryCopyTogetherAsync(group, whyMixed, nodes, stopping))
             {
                 await CopyAsync([claim], "the copy together with its pod's other claims has failed", nodes, stopping);
@@ -190,9 +191,10 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
         }
     }
 
-    /// <summary>Returns a claim, and then those of its node that a pod uses with it, now or at its next start.</summary>
+    /// <inheritdoc cref="CopyGroups.OfAsync"/>
     /// <param name="mounted">The volumes that the kubelet names.</param>
-    private async Task<LocalClaim[]> GroupOfAsync(LocalClaim claim, string[] mounted, NodeVolumes nodes, CancellationToken stopping)
+    private async Task<(LocalClaim[] Claims, bool LacksOne)> GroupOfAsync(
+        LocalClaim claim, string[] mounted, NodeVolumes nodes, CancellationToken stopping)
     {
         _bound ??= [.. (await ClaimGroup.ListAsync(_client!, stopping)).Keys];
         string space = ClaimGroup.KeyOf(claim.Name).Namespace;

@@ -54,7 +54,7 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
         new FolderEnd(new FileMetadata(FileType.Folder, 0x1FF, 0, 0, default, default), []), // 0777, as the provisioner's
     ]);
 
-    /// <summary>Stands for this server's folder of a lost node's volume, as after a restore or a start under another name.</summary>
+    /// <summary>Stands for another node's folder of a lost volume, as after a restore or a start under another name.</summary>
     public static SavedCopy Restored { get; } = new("restored", default, IsWhole: true, static _ => []);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>

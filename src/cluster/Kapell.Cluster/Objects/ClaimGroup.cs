@@ -11,6 +11,9 @@ namespace Kapell.Cluster.Objects;
 /// <param name="Pods">The pods that use them and have not finished.</param>
 internal sealed record ClaimGroup(IReadOnlyList<LocalClaim> Claims, IReadOnlyList<KubeObject> Pods)
 {
+    /// <summary>The sentence that follows any advice to scale a workload down.</summary>
+    public const string ScalingCaveat = "A StatefulSet with whenScaled: Delete would lose its claims, so first set that to Retain";
+
     /// <summary>Those of <see cref="ClaimUsers.Planned"/> that use the claims.</summary>
     public IReadOnlyList<KubeObject> Planned { get; init; } = [];
 

@@ -13,8 +13,9 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
     private const int TunnelPort = 8472;
 
     private readonly KubeObject[] _running = [.. pods.Where(static pod => pod.Status.Text("phase") == "Running" && !pod.IsDeleting)];
+    private readonly KubeObject[] _unfinished = [.. pods.Where(static pod => !ClaimGroup.HasFinished(pod))];
 
-    public bool UseClaims => _running.Any(static pod => ClaimsOf(pod).Any());
+    public bool UseClaims => _unfinished.Any(static pod => ClaimsOf(pod).Any());
 
     /// <summary>Lists the ports on which the built-in ingress serves an Ingress of one of its classes, or a Gateway.</summary>
     public static int[] PortsOfSites(string[] classes, IEnumerable<KubeObject> ingresses, IEnumerable<KubeObject> gateways)
@@ -35,7 +36,8 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
     public static string StepsToKeep(KubeObject claim, string moment) =>
         $"to keep the files, first run kubectl patch pv {claim.Spec.Text("volumeName")} "
         + """-p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}' and check that kapell backup list has a backup. """
-        + $"Scale the pod's workload to 0, which ends the claim. Then run kapell restore --at {moment} "
+        + $"Scale the pod's workload to 0, which ends the claim. {ClaimGroup.ScalingCaveat}. "
+        + $"Then run kapell restore --at {moment} "
         + $"--only {claim.Namespace}/pvc/{claim.Name} before you scale it up";
 
     public IEnumerable<ProblemException> OnTunnel() => Takers("UDP", TunnelPort).Select(static taker => Took(taker, "the pods' tunnel"));
@@ -67,11 +69,11 @@ internal sealed class HarmfulPods(IEnumerable<KubeObject> pods)
                     VisibleText.Line(StepsToKeep(claim, KubeTime.Format(now))));
             }
             else if (claim.Status.Text("phase") == "Lost"
-                && Array.Find(_running, pod => pod.Namespace == claim.Namespace && ClaimsOf(pod).Contains(claim.Name)) is { } writer)
+                && Array.Find(_unfinished, pod => pod.Namespace == claim.Namespace && ClaimsOf(pod).Contains(claim.Name)) is { } writer)
             {
                 yield return new(
                     VisibleText.Line($"the claim {claim.Key} has lost its PersistentVolume. Its files get no copies, "
-                        + $"and the pod {writer.Name} cannot be replaced"),
+                        + $"and a pod such as {writer.Name} cannot start on it"),
                     VisibleText.Line("with a TIME before that deletion: "
                         + $"kapell restore --at TIME --only {claim.Namespace}/pvc/{claim.Name}"));
             }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Client;
+using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
@@ -12,6 +13,27 @@ internal static class LocalClaims
 {
     public static async Task<IReadOnlyList<LocalClaim>> ListAsync(KubeClient client, CancellationToken stopping) =>
         [.. (await client.ListAsync(Resources.PersistentVolumes, "", stopping)).Items.Select(Of).OfType<LocalClaim>()];
+
+    /// <summary>Lists the local-path claims whose PersistentVolume was deleted. Their files are still on a node.</summary>
+    /// <remarks>Only the volume records a move, so the node is that of the claim's pod, or else the one that provisioned it.</remarks>
+    public static async Task<IReadOnlyList<LocalClaim>> ListLostAsync(KubeClient client, CancellationToken stopping)
+    {
+        List<LocalClaim> lost = [];
+        foreach (KubeObject claim in (await client.ListAsync(Resources.PersistentVolumeClaims, "", stopping)).Items.Where(IsLost))
+        {
+            string? running = (await client.ListAsync(Resources.Pods, claim.Namespace, stopping)).Items
+                .Where(pod => pod.Status.Text("phase") == "Running" && PodReferences.ClaimsOf(pod).Contains(claim.Name))
+                .Select(static pod => pod.Spec.Text("nodeName")).FirstOrDefault();
+            string node = running ?? claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, "");
+            lost.Add(new LocalClaim($"{claim.Key}", claim.Spec.Text("volumeName"), node, IsProvisioned: true));
+        }
+
+        return lost;
+    }
+
+    /// <summary>Lists the claims whose files would go with their node: those with a volume, and the lost ones.</summary>
+    public static async Task<IReadOnlyList<LocalClaim>> ListWithLostAsync(KubeClient client, CancellationToken stopping) =>
+        [.. (await ListAsync(client, stopping)).UnionBy(await ListLostAsync(client, stopping), static claim => claim.Volume)];
 
     /// <returns>Null if the volume was never claimed, or is not tied to one node.</returns>
     public static LocalClaim? Of(KubeObject volume)
@@ -32,4 +54,7 @@ internal static class LocalClaims
         string name = isClaimed ? $"{claim.Text("namespace")}/{claim.Text("name")}" : $"unclaimed/{volume.Name}";
         return new LocalClaim(name, volume.Name, nodes[0].ToString(), isProvisioned);
     }
+
+    private static bool IsLost(KubeObject claim) => claim.Status.Text("phase") == "Lost"
+        && claim.Annotations.GetValueOrDefault(VolumeAnnotations.Provisioner) == LocalPathName.Provisioner;
 }

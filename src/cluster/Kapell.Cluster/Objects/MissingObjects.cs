@@ -39,13 +39,26 @@ internal sealed class MissingObjects(Func<string, Task<JsonObject[]?>> list)
             faults.Add($"the StorageClass local-path was deleted, so the claim {KubeObject.From(claim).Key} gets no volume");
         }
 
-        string workers = Grant.Workers([]).Role;
-        if (await LacksAsync(Rbac + "clusterrolebindings", workers) && !await LacksAsync(Rbac + "clusterroles", workers))
+        (string Part, Grant Grant)[] parts = [("dns", Grant.Dns), ("ingress", Grant.Ingress), ("loadbalancer", Grant.LoadBalancer)];
+        foreach ((string part, Grant grant) in parts.Where(entry => runs(entry.Part)))
         {
-            faults.Add($"the ClusterRoleBinding {workers} was deleted, so workers cannot run their network and volumes");
+            if (await LacksAsync(Rbac + "clusterroles", grant.Role) || await LacksAsync(Rbac + "clusterrolebindings", grant.Role))
+            {
+                faults.Add($"the ClusterRole {grant.Role} or its binding was deleted, so the {part} no longer sees changes");
+            }
         }
 
-        return [.. faults.Select(fault => new ProblemException(fault, next)), .. _unread];
+        List<ProblemException> found = [.. faults.Select(fault => new ProblemException(fault, next))];
+        string workers = Grant.Workers([]).Role;
+        bool lacksRole = await LacksAsync(Rbac + "clusterroles", workers);
+        if (lacksRole != await LacksAsync(Rbac + "clusterrolebindings", workers))
+        {
+            string kind = lacksRole ? "ClusterRole" : "ClusterRoleBinding";
+            found.Add(new($"the {kind} {workers} was deleted, so workers cannot run their network and volumes",
+                lacksRole ? "an invitation creates it again: kapell invite" : next));
+        }
+
+        return [.. found, .. _unread];
     }
 
     private static bool IsOfOwnClass(JsonObject ingress) => ingress["spec"].Text("ingressClassName") == "kapell";

@@ -36,7 +36,8 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
     public async Task<List<ProblemException>> FindAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
     {
         List<ProblemException> found = [];
-        foreach (Workload workload in (await Workload.ListAsync(client, pods, stopping)).Where(static workload => workload.IsDown))
+        List<Workload> workloads = await Workload.ListAsync(client, pods, stopping);
+        foreach (Workload workload in workloads.Where(static workload => workload.IsDown))
         {
             if (found.Count < ProblemsMax && await ExplainAsync(workload, stopping) is var (why, next))
             {
@@ -49,7 +50,7 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             }
         }
 
-        return found;
+        return [.. found.Concat(await FindRefusedSchedulesAsync(workloads, stopping)).Take(ProblemsMax)];
     }
 
     private static string Why(KubeObject pod) => VisibleText.Line($"kapell why pod/{pod.Name} --namespace {pod.Namespace}");
@@ -75,6 +76,13 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
 
     private async Task<(string Why, string Next)?> ExplainAsync(Workload workload, CancellationToken stopping)
     {
+        if (workload is { Kind: "Pod", Object: var bare } && bare.Status.Text("phase") == "Failed" && HasRun(workload, bare))
+        {
+            string named = $"pod {bare.Name} --namespace {bare.Namespace}";
+            return ($"its node has stopped it, and no controller replaces it: {bare.Status.Text("message")}",
+                $"kubectl get {named} -o json | kubectl replace --force -f -; or if it is not needed: kubectl delete {named}");
+        }
+
         IEnumerable<KubeObject> down = workload.Pods.Where(pod => !pod.IsDeleting && !ClaimGroup.HasFinished(pod) && !pod.IsReady()
             && IsLongAgo(DownSince(pod)) && HasRun(workload, pod));
 
@@ -109,6 +117,35 @@ internal sealed class StuckWorkloads(KubeClient client, Func<string, string> res
             ? ($"its pods are refused: {refusal}",
                 $"kapell why {workload.Kind.ToLowerInvariant()}/{workload.Object.Name} --namespace {workload.Object.Namespace}")
             : null;
+    }
+
+    /// <summary>Finds the CronJobs that have run before, and whose Jobs are now refused, as by a quota.</summary>
+    private async Task<List<ProblemException>> FindRefusedSchedulesAsync(List<Workload> workloads, CancellationToken stopping)
+    {
+        KubeObject[] schedules = [.. workloads.Where(static workload => workload.Kind == "CronJob").Select(static w => w.Object)
+            .Where(static schedule => schedule.Status.Has("lastSuccessfulTime") && !schedule.Spec.Bool("suspend"))];
+        if (schedules.Length == 0)
+        {
+            return [];
+        }
+
+        ListOptions ofSchedules = ListOptions.None with { FieldSelector = "involvedObject.kind=CronJob" };
+        ILookup<string, KubeObject> events = (await client.ListAsync(Resources.Events, "", ofSchedules, stopping)).Items
+            .Where(static told => told.Root.Text("reason") is "FailedCreate" or "SuccessfulCreate")
+            .ToLookup(static told => told.Root.Get("involvedObject").Text("uid"));
+        List<ProblemException> found = [];
+        foreach (KubeObject schedule in schedules)
+        {
+            KubeObject? last = events[schedule.Uid].MaxBy(static told => (told.ResourceVersion.Length, told.ResourceVersion));
+            if (last?.Root.Text("reason") == "FailedCreate" && IsLongAgo(TimeOf(last.Root, "firstTimestamp")))
+            {
+                string why = $"CronJob {schedule.Key} is down, because its Jobs are refused: {last.Root.Text("message")}";
+                found.Add(new(VisibleText.Line(why),
+                    VisibleText.Line($"kapell why cronjob/{schedule.Name} --namespace {schedule.Namespace}")));
+            }
+        }
+
+        return found;
     }
 
     /// <returns>The last of the pods that a kubelet has been rejecting for a while, and not from the workload's start.</returns>

@@ -24,8 +24,8 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly ILookup<string, string> _nodeByClaim = volumes.Where(static v => v.Status.Text("phase") == "Bound")
         .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
 
-    private readonly ILookup<string, string> _nodeByHeldClaim = volumes.Where(static v => VolumeHold.Of(v) is not null)
-        .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
+    private readonly ILookup<string?, KubeObject> _volumeByHeldClaim = volumes.Where(static v => VolumeHold.Of(v) is not null)
+        .ToLookup(static v => LocalClaims.Of(v)?.Name);
 
     /// <summary>The cluster's Deployments. They matter only while a node is silent.</summary>
     public IEnumerable<KubeObject> Deployments { get; init; } = [];
@@ -63,11 +63,13 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
                     VisibleText.Line($"join {gone} again; or kapell volumes move {claim} NODE takes the newest copy; or delete the claim"));
             }
 
-            if (_nodeByHeldClaim[claim].FirstOrDefault() is { } holder)
+            if (_volumeByHeldClaim[claim].FirstOrDefault() is { } volume)
             {
-                return new ProblemException($"{workload} waits, because its claim {VisibleText.Line(claim)} is being moved or restored",
-                    $"kapell volumes move {VisibleText.Line(claim)} {holder}; only if that command has ended, since this calls it off. "
-                        + "Repeat a restore of several claims instead, or they keep files of different moments");
+                string next = VolumeHold.RestoreOf(volume) is { } restore ? $"{restore}; only if that command has ended"
+                    : $"kapell volumes move {claim} {LocalClaims.Of(volume)!.Node}; "
+                        + "only if that command has ended, since this calls it off";
+                return new ProblemException(
+                    $"{workload} waits, because its claim {VisibleText.Line(claim)} is being moved or restored", VisibleText.Line(next));
             }
 
             if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_fullNodes.Contains) is { } full)

@@ -31,9 +31,6 @@ internal sealed class ClaimRestore(
 
     private readonly SavedGroups _groups = new(backup.Client, files);
 
-    /// <summary>The claims that have got the backup's files, or would in a dry run.</summary>
-    private readonly List<LocalClaim> _rewound = [];
-
     /// <summary>True if a claim whose files are lost comes back empty. Otherwise it is refused.</summary>
     public bool AllowsEmpty { get; init; }
 
@@ -48,14 +45,17 @@ internal sealed class ClaimRestore(
 
     public KeptFiles Kept => field ??= new(backup, live, files, nodes, node, IsUndo, isDryRun);
 
+    public ChangedClaims Changed => field ??= new(_groups, live, files, isDryRun);
+
     private RequestOptions Options => new() { DryRun = isDryRun };
 
     public static void Unbind(JsonObject claim) => Array.ForEach(Binding, name => claim.Object("metadata", "annotations")?.Remove(name));
 
     /// <summary>Reserves a volume for a claim that is about to be created, and makes the claim bind to it.</summary>
+    /// <param name="isNamed">True if the user has named this claim, and so wants its files even beside newer ones of its pod.</param>
     /// <returns>Where the data comes from; empty for a claim that never had a volume.</returns>
     /// <exception cref="UpException">The volume exists but cannot be taken, or its files are lost.</exception>
-    public async Task<string> PrepareAsync(JsonObject claim, CancellationToken stopping)
+    public async Task<string> PrepareAsync(JsonObject claim, bool isNamed, CancellationToken stopping)
     {
         Unbind(claim);
         ObjectKey key = new("", claim["spec"].Text("volumeName"));
@@ -75,7 +75,7 @@ internal sealed class ClaimRestore(
         if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping) is { } retained)
         {
             await ReserveAsync(retained, reference, stopping);
-            string? refilled = files.IsSaved(key.Name) ? await RefillAsync(retained, stopping) : null;
+            string? refilled = files.IsSaved(key.Name) ? await RefillAsync(retained, isNamed, stopping) : null;
             return refilled ?? $"with its volume {key.Name}, which still exists";
         }
 
@@ -83,35 +83,6 @@ internal sealed class ClaimRestore(
     }
 
     public bool IsSaved(string volume) => files.IsSaved(volume);
-
-    /// <summary>Returns a warning for each claim that has got the backup's files beside a claim of its pod with newer ones.</summary>
-    public async Task<List<(string Claim, string Warning)>> FindMixedAsync(CancellationToken stopping)
-    {
-        List<(string, string)> mixed = [];
-        foreach (LocalClaim claim in _rewound)
-        {
-            List<string> newer = [];
-            KubeObject[] companions = await _groups.CompanionsAsync(claim, stopping);
-            foreach (KubeObject other in companions.Where(other => files.IsSaved(other.Name)))
-            {
-                if (!_rewound.Exists(rewound => rewound.Volume == other.Name) && await ExistsAsync(other, stopping))
-                {
-                    newer.Add(LocalClaims.Of(other)!.Name);
-                }
-            }
-
-            if (newer.Count > 0)
-            {
-                IEnumerable<string> copied = companions.Where(other => files.IsSaved(other.Name) || files.Empty.Contains(other.Name))
-                    .Select(static other => LocalClaims.Of(other)!.Name);
-                mixed.Add((claim.Name, $"warning: its pod also uses {string.Join(" and ", newer)}, whose files may be newer. If they must "
-                    + $"fit together, as a database and its log: kapell volumes restore {claim.Name} "
-                    + $"{string.Join(' ', copied)} --at TIME"));
-            }
-        }
-
-        return mixed;
-    }
 
     /// <summary>False if a saved claim would come back empty.</summary>
     public async Task<bool> HasDataAsync(KubeObject claim, CancellationToken stopping)
@@ -139,9 +110,10 @@ internal sealed class ClaimRestore(
     }
 
     /// <summary>Brings back the lost files or the deleted volume of a claim that exists.</summary>
+    /// <param name="isNamed">True if the user has named this claim, and so wants its files even beside newer ones of its pod.</param>
     /// <returns>What was done; null if nothing is lost.</returns>
     /// <exception cref="UpException">The files are lost and not in the backup, or the claim's node cannot be asked.</exception>
-    public async Task<string?> MendAsync(KubeObject claim, CancellationToken stopping)
+    public async Task<string?> MendAsync(KubeObject claim, bool isNamed, CancellationToken stopping)
     {
         string name = claim.Spec.Text("volumeName");
         if (name.Length == 0)
@@ -152,7 +124,7 @@ internal sealed class ClaimRestore(
         ObjectKey key = new("", name);
         KubeObject? volume = await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping);
         string? bound = claim.Status.Text("phase") == "Lost" ? await BindAgainAsync(claim, volume, stopping) : null;
-        return (volume is null ? null : await RefillAsync(volume, stopping)) ?? bound;
+        return (volume is null ? null : await RefillAsync(volume, isNamed, stopping)) ?? bound;
     }
 
     /// <param name="volume">The volume that the lost claim names, if somebody has created it anew.</param>
@@ -227,10 +199,7 @@ internal sealed class ClaimRestore(
         return note ?? $"with its volume {saved.Name}, whose storage is not in the backup and must still exist";
     }
 
-    private async Task<bool> ExistsAsync(KubeObject volume, CancellationToken stopping) =>
-        await BackupObjects.FindAsync(live, Resources.PersistentVolumes, volume.Key, stopping) is not null;
-
-    private async Task<string?> RefillAsync(KubeObject volume, CancellationToken stopping)
+    private async Task<string?> RefillAsync(KubeObject volume, bool isNamed, CancellationToken stopping)
     {
         if (LocalClaims.Of(volume) is not { IsProvisioned: true } claim)
         {
@@ -246,14 +215,14 @@ internal sealed class ClaimRestore(
             }
 
             await (isDryRun ? Task.CompletedTask : TakeOverAsync(claim, stopping));
-            _rewound.Add(claim);
+            Changed.Rewound.Add(claim);
             return files.IsSaved(claim.Volume) ? $"{claim.Node} is removed, so its files come from the backup to {node}"
                 : $"EMPTY on {node}: {claim.Node} is removed, and the backup has none of its files";
         }
 
         try
         {
-            VolumeContent content = claim.Node == node ? files.Look(claim.Volume) : await nodes.LookAsync(claim, stopping);
+            VolumeContent content = await LookAsync(claim, stopping);
             bool isSaved = files.IsSaved(claim.Volume);
             if (content == VolumeContent.Files || (content == VolumeContent.Empty && !isSaved))
             {
@@ -263,17 +232,36 @@ internal sealed class ClaimRestore(
             // Beside a saved copy, only a deletion of this same claim counts. The cluster was then restored to before it.
             if ((IsUndo || !isSaved) && await Kept.TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
             {
-                return $"its files on {claim.Node} are back as they were when it was deleted; restart the pods that use it";
+                Changed.Refilled.Add(claim);
+                return $"its files on {claim.Node} are back as they were when it was deleted";
             }
 
             if (!isSaved)
             {
-                return await StartEmptyAsync(claim, stopping);
+                string note = await StartEmptyAsync(claim, stopping);
+                Changed.Refilled.Add(claim);
+                return note;
+            }
+
+            if (!isNamed && await FindNewerCompanionAsync(claim, stopping) is { } newer)
+            {
+                if (content == VolumeContent.Empty)
+                {
+                    return null; // The application may have emptied the folder itself, as it does with a queue.
+                }
+
+                string together = $"kapell volumes restore {claim.Name} {newer} gives both the files of one moment";
+                string alone = $"--only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}";
+                throw new UpException(
+                    $"its folder on {claim.Node} is lost, and the backup's files may not fit the newer ones of its pod's claim {newer}",
+                    volume.Status.Text("phase") == "Bound" ? $"{together}; for this claim alone, name it with {alone}"
+                        : $"name it with {alone}; then {together}");
             }
 
             await WriteAsync(claim, stopping);
-            _rewound.Add(claim);
-            return $"its lost files on {claim.Node} come from the backup; restart the pods that use it";
+            Changed.Rewound.Add(claim);
+            Changed.Refilled.Add(claim);
+            return $"its lost files on {claim.Node} come from the backup";
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
@@ -286,6 +274,26 @@ internal sealed class ClaimRestore(
                 $"run the same command again. If that node is lost, first kapell remove {claim.Node} --abandon-volumes: "
                     + "the backup's files then come to this server");
         }
+    }
+
+    private async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) =>
+        claim.Node == node ? files.Look(claim.Volume) : await nodes.LookAsync(claim, stopping);
+
+    /// <summary>Looks for another claim of the same pod that still has its files, so that the restore leaves it as it is.</summary>
+    /// <returns>That claim's name; null if there is none.</returns>
+    private async Task<string?> FindNewerCompanionAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        foreach (KubeObject saved in await _groups.SavedCompanionsAsync(claim, stopping))
+        {
+            if (!Changed.Rewound.Exists(rewound => rewound.Volume == saved.Name)
+                && await BackupObjects.FindAsync(live, Resources.PersistentVolumes, saved.Key, stopping) is { } volume
+                && LocalClaims.Of(volume) is { } other && await LookAsync(other, stopping) == VolumeContent.Files)
+            {
+                return other.Name;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Puts the backup's files of a claim on its node.</summary>
@@ -354,6 +362,7 @@ internal sealed class ClaimRestore(
         {
             Receiver = node,
             InPlace = new HashSet<LocalClaim> { claim },
+            ReplacesFiles = true,
         };
         await held.TakeOverAsync(stopping);
         try
@@ -466,7 +475,7 @@ internal sealed class ClaimRestore(
         try
         {
             await WriteAsync(claim, stopping);
-            _rewound.Add(claim);
+            Changed.Rewound.Add(claim);
             return FromBackup(claim.Node, isKept);
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
@@ -529,7 +538,7 @@ internal sealed class ClaimRestore(
             await WriteAsync(new LocalClaim("", name, node, IsProvisioned: true), stopping);
             if (LocalClaims.Of(saved) is { } claim)
             {
-                _rewound.Add(claim);
+                Changed.Rewound.Add(claim);
             }
 
             note = FromBackup(node, files.IsKept(name, WantedDeletion.Last));

@@ -97,7 +97,8 @@ internal sealed class KeptFiles(
         }
 
         JsonObject moved = saved.ToNode();
-        moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
+        string? unfinishedRestore = VolumeHold.RestoreOf(saved) is null ? null : VolumeHold.Of(saved);
+        moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: unfinishedRestore);
         return KubeObject.From(moved);
     }
 

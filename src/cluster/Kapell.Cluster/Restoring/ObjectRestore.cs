@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Pods;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
@@ -70,10 +71,7 @@ internal sealed class ObjectRestore(
             await TryAsync(item, () => LinkOwnersAsync(item, stopping));
         }
 
-        foreach ((string claim, string warning) in await claims.FindMixedAsync(stopping))
-        {
-            report.Note(claim, warning);
-        }
+        await claims.Changed.SettleAsync(report, stopping);
     }
 
     /// <summary>Removes the fields that the cluster sets in each new object.</summary>
@@ -311,7 +309,7 @@ internal sealed class ObjectRestore(
                 report.Failed(item.Title, "it is still being deleted");
             }
             else if (item.Resource.BuiltIn == "persistentvolumeclaims"
-                && await claims.MendAsync(existing, stopping) is { } mended)
+                && await claims.MendAsync(existing, item.IsNamed, stopping) is { } mended)
             {
                 report.Restored(item.Title, mended);
             }
@@ -322,7 +320,12 @@ internal sealed class ObjectRestore(
                 if (item.Resource.BuiltIn == "persistentvolumeclaims" && volume.Length > 0 && volume != existing.Spec.Text("volumeName"))
                 {
                     report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out. For those, "
-                        + "scale its workload to 0, delete the claim, and run the same command again");
+                        + $"scale its workload to 0, delete the claim, and run the same command again; --{ClaimRestore.EmptyFlag} "
+                        + $"does without. {ClaimGroup.ScalingCaveat}");
+                    if (!claims.AllowsEmpty && await claims.HasDataAsync(item.Value, stopping))
+                    {
+                        _failed.Add(item);
+                    }
                 }
                 else if (item.Resource.BuiltIn == "persistentvolumeclaims" && existing.Status.Text("phase") == "Lost")
                 {
@@ -330,8 +333,8 @@ internal sealed class ObjectRestore(
                 }
                 else if (item.Resource.BuiltIn == "persistentvolumeclaims" && claims.IsSaved(volume))
                 {
-                    report.Note(item.Title, "its volume has files, so the saved ones are left out. kapell volumes restore puts one of "
-                        + "this server's copies in their place; for another source, first move the present files away");
+                    report.Note(item.Title, "its volume or another of its pod has files, so the saved ones are left out. kapell volumes "
+                        + "restore puts one of this server's copies in their place; for another source, first move the present files away");
                 }
             }
 
@@ -377,7 +380,7 @@ internal sealed class ObjectRestore(
 
         string note = item.Resource.BuiltIn switch
         {
-            "persistentvolumeclaims" => await claims.PrepareAsync(json, stopping),
+            "persistentvolumeclaims" => await claims.PrepareAsync(json, item.IsNamed, stopping),
             "jobs" => Suspend(item.Value, json),
             _ => "",
         };

@@ -22,15 +22,15 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     /// <summary>The annotation of a new claim until it has its files.</summary>
     private const string Unfilled = "kapell.io/unfilled";
 
-    private const string StayStopped = "The pods stay stopped, because only some of their claims may have their copy's files";
+    private const string StayStopped = "The pods stay stopped, because their claims may lack their folders";
 
     private readonly NodeVolumes _nodes = new(client, layout, time);
 
     /// <inheritdoc cref="VolumeMover.Progress"/>
     public Action<string>? Progress { get; init; }
 
-    /// <summary>True if an earlier command has left the claims held, so that some may have their copy's files already.</summary>
-    public bool IsResumed { get; init; }
+    /// <summary>The command line that finishes this restore after an interruption.</summary>
+    public required string Command { get; init; }
 
     /// <summary>Checks that the claims' node can take files, and that their pods would come back.</summary>
     /// <param name="copies">Claims of one node.</param>
@@ -64,7 +64,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         await HeldClaims.RefuseDoomedAsync(client, stopsPods ? group.Claims : [], stopping);
         foreach (KubeObject pod in stopsPods ? group.Pods : [])
         {
-            HeldClaims.RefuseIrreplaceable(pod);
+            await HeldClaims.RefuseIrreplaceableAsync(client, pod, stopping);
         }
 
         if (stopsPods && await WhyNoRestartAsync(group, claim.Node, stopping) is { } why)
@@ -80,31 +80,22 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     public async Task ReplaceAsync(
         ClaimGroup group, IReadOnlyDictionary<LocalClaim, SavedCopy> copies, string scratch, CancellationToken stopping)
     {
-        HeldClaims held = new(client, _nodes, group, limit, time);
-
-        // A node that has got all of a copy may put it in place, even if this command never hears of that.
-        bool mayHaveChanged = IsResumed;
-        IEnumerable<TreeEntry> NoteEnd(IEnumerable<TreeEntry> entries)
+        HeldClaims held = new(client, _nodes, group, limit, time)
         {
-            foreach (TreeEntry entry in entries)
-            {
-                yield return entry;
-            }
+            ReplacesFiles = true,
+            RestoreCommand = group.Claims.Count > 1 ? Command : null,
+        };
 
-            mayHaveChanged = true;
-        }
-
+        // A node that has got all copies may put them in place, even if this command never hears of that.
+        bool mayHaveChanged = false;
         try
         {
             await held.HoldAsync(stopping);
-            foreach (LocalClaim claim in group.Claims)
-            {
-                await FillAsync(claim, NoteEnd(copies[claim].Read(scratch)), held.Id, stopping);
-            }
+            await FillAsync(group.Claims, claim => copies[claim].Read(scratch), held.Id, () => mayHaveChanged = true, stopping);
         }
         catch (Exception e)
         {
-            if (!mayHaveChanged || group.Claims.Count == 1)
+            if ((!mayHaveChanged && !held.IsResumed) || group.Claims.Count == 1)
             {
                 await held.GiveUpAsync();
             }
@@ -148,7 +139,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         await held.TakeOverAsync(stopping);
         try
         {
-            await FillAsync(made, copy.Read(scratch), held.Id, stopping);
+            await FillAsync([made], _ => copy.Read(scratch), held.Id, onSent: null, stopping);
         }
         catch (UpException e)
         {
@@ -203,19 +194,36 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         return new JsonObject { ["metadata"] = new JsonObject { ["name"] = made.Volume, ["annotations"] = annotations }, ["spec"] = spec };
     }
 
-    private async Task FillAsync(LocalClaim claim, IEnumerable<TreeEntry> entries, string hold, CancellationToken stopping)
+    /// <param name="onSent">Called when all entries are read.</param>
+    private async Task FillAsync(IReadOnlyList<LocalClaim> claims, Func<LocalClaim, IEnumerable<TreeEntry>> read, string hold,
+        Action? onSent, CancellationToken stopping)
     {
+        IEnumerable<TreeEntry> ReadAll()
+        {
+            foreach (LocalClaim claim in claims)
+            {
+                IEnumerable<TreeEntry> tree = new VolumeProgress(time, Progress).Follow("restoring " + claim.Name, read(claim), stopping);
+                foreach (TreeEntry entry in claims.Count > 1 ? tree.Prepend(new VolumePart(claim.Volume)) : tree)
+                {
+                    yield return entry;
+                }
+            }
+
+            onSent?.Invoke();
+        }
+
         try
         {
-            VolumeProgress progress = new(time, Progress);
-            if (await _nodes.FillAsync(claim, progress.Follow("restoring " + claim.Name, entries, stopping), hold, stopping) is { } flaw)
+            string[] flaws = claims is [var only] ? [await _nodes.FillAsync(only, ReadAll(), hold, stopping) ?? ""]
+                : await _nodes.ReplaceAsync(claims, ReadAll(), hold, stopping);
+            foreach ((LocalClaim claim, string flaw) in claims.Zip(flaws).Where(static pair => pair.Second.Length > 0))
             {
                 output.WriteLine(VisibleText.Line($"warning: {claim.Name} differs from its original: {flaw}"));
             }
         }
         catch (Exception e) when (e is InvalidDataException || Polling.IsTransient(e, stopping))
         {
-            throw new UpException($"{claim.Name} is not restored: {Polling.Reason(e)}",
+            throw new UpException($"the restore of {new ClaimGroup(claims, [])} has failed: {Polling.Reason(e)}",
                 "mend that, or choose another copy with --at; then run the command again");
         }
     }

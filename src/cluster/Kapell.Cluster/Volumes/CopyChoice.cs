@@ -27,22 +27,92 @@ internal sealed class CopyChoice(KubeClient client, ClusterLayout layout, LostNo
 
     private readonly VolumeCopies _copies = new(layout, time);
 
+    /// <inheritdoc cref="VolumeMover.Server"/>
+    public required string Server { get; init; }
+
     /// <inheritdoc cref="VolumeMover.Progress"/>
     public Action<string>? Progress { get; init; }
 
-    /// <summary>A sentence for each node that may have newer files than the chosen ones, and does not answer.</summary>
+    /// <summary>A sentence for each reason why the pods may not get their newest files. Only a person can confirm those.</summary>
     public List<string> Doubts { get; } = [];
 
+    /// <summary>The node with the folder of each claim for which <see cref="SavedCopy.Restored"/> was chosen.</summary>
+    public Dictionary<LocalClaim, string> Keepers { get; } = [];
+
+    /// <param name="lost">The claims of the group whose node is lost.</param>
     /// <param name="allowsEmpty">See <see cref="VolumeMover.AllowsEmpty"/>.</param>
-    public async Task<SavedCopy> FindAsync(
+    public async Task<Dictionary<LocalClaim, SavedCopy>> FindAsync(IReadOnlyList<LocalClaim> lost,
+        IReadOnlyDictionary<LocalClaim, KubeObject> volumes, ClaimGroup group, bool allowsEmpty, CancellationToken stopping)
+    {
+        Dictionary<LocalClaim, SavedCopy> chosen = [];
+        foreach (LocalClaim claim in lost)
+        {
+            await NoteDeletionAsync(claim, stopping);
+            if (await FindKeeperAsync(claim, volumes[claim], stopping) is { } keeper)
+            {
+                (Keepers[claim], chosen[claim]) = (keeper, SavedCopy.Restored);
+            }
+            else
+            {
+                chosen[claim] = await FindCopyAsync(claim, volumes[claim], group, allowsEmpty, stopping);
+            }
+        }
+
+        // A killed move has delivered only some claims. Their files would be newer than the copies of the others.
+        bool isMixed = new VolumeMove(group, Server, chosen).IsMixed;
+        foreach (LocalClaim claim in lost.Where(claim => isMixed && Keepers.ContainsKey(claim)))
+        {
+            if (VolumeHold.Of(volumes[claim]) is not null && _copies.Of(claim.Volume).Any())
+            {
+                chosen[claim] = await FindCopyAsync(claim, volumes[claim], group, allowsEmpty, stopping);
+                Keepers.Remove(claim);
+            }
+        }
+
+        foreach ((LocalClaim claim, string keeper) in Keepers.Where(kept => kept.Value != Server))
+        {
+            if (SavedCopy.Best(_copies.Of(claim.Volume), Timeline.End) is { } copy)
+            {
+                Doubts.Add($"the folder volumes/{claim.Volume} on {keeper} may be older than this server's copy of "
+                    + $"{copy.Describe(time.GetUtcNow())}. To take the copy, move that folder away");
+            }
+        }
+
+        return chosen;
+    }
+
+    /// <summary>Only the lost node's pod keeps a deleted claim alive, and the move ends that pod.</summary>
+    private async Task NoteDeletionAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        ObjectKey key = ClaimGroup.KeyOf(claim.Name);
+        if (await client.FindAsync(Resources.PersistentVolumeClaims, key, stopping) is { IsDeleting: true })
+        {
+            Doubts.Add($"the claim {key} is being deleted, so its workload may start on an EMPTY one. To keep its files, scale the "
+                + $"workload to 0 first, and run afterwards: kapell restore --at {KubeTime.Format(time.GetUtcNow())} "
+                + $"--only {key.Namespace}/pvc/{key.Name}. {ClaimGroup.ScalingCaveat}");
+        }
+    }
+
+    /// <summary>Finds a node that has the volume's folder, as after a killed move, or a restore of the cluster to before a move.</summary>
+    private async Task<string?> FindKeeperAsync(LocalClaim claim, KubeObject volume, CancellationToken stopping)
+    {
+        SavedCopy? best = SavedCopy.Best(_copies.Of(claim.Volume), await FindLastTrueCopyTimeAsync(claim.Node, stopping));
+        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (best is null || HasFileAfter(claim, best.Time)))
+        {
+            return Server;
+        }
+
+        // The target of an unfinished move is listed among the old copies too.
+        bool isHeld = VolumeHold.Of(volume) is not null;
+        return (await nodes.FindFoldersAsync(claim, stopping))
+            .Find(node => node != Server && (isHeld || !VolumeHold.HasOldCopyOn(volume, node)));
+    }
+
+    private async Task<SavedCopy> FindCopyAsync(
         LocalClaim claim, KubeObject volume, ClaimGroup group, bool allowsEmpty, CancellationToken stopping)
     {
         DateTimeOffset until = await FindLastTrueCopyTimeAsync(claim.Node, stopping);
         SavedCopy? best = SavedCopy.Best(_copies.Of(claim.Volume), until);
-        if (VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && (best is null || HasFileAfter(claim, best.Time)))
-        {
-            return SavedCopy.Restored;
-        }
 
         // A claim without copies must not get files that are older than those of its pod's other claims.
         SavedCopy? rival = best ?? SavedCopy.Best(group.Claims.SelectMany(other => _copies.Of(other.Volume)), until);

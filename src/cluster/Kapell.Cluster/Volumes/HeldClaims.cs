@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -20,6 +21,9 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
 {
     private static readonly TimeSpan WriteMax = TimeSpan.FromSeconds(30), LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan SetsAsideWithin = TimeSpan.FromSeconds(15);
+
+    /// <summary>The claims that this command has taken over from an unfinished restore, with that restore's command.</summary>
+    private readonly Dictionary<LocalClaim, string> _halfRestored = [];
     private string[] _finishedBefore = []; // the UIDs of pods
 
     public string Id { get; } = Guid.NewGuid().ToString("n");
@@ -34,16 +38,43 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     /// <summary>The claims whose files the <see cref="Receiver"/> had before, and must not set aside.</summary>
     public IReadOnlySet<LocalClaim> InPlace { get; init; } = new HashSet<LocalClaim>();
 
-    /// <exception cref="UpException">A hold would stop the pod, and it might not come back.</exception>
-    public static void RefuseIrreplaceable(KubeObject pod)
+    /// <summary>True if all claims get the files of copies, so that an unfinished restore of them no longer matters.</summary>
+    public bool ReplacesFiles { get; init; }
+
+    /// <summary>See <see cref="VolumeHold.Restore"/>. Null if an interruption cannot leave files of different moments.</summary>
+    public string? RestoreCommand { get; init; }
+
+    /// <summary>True once this command has taken a claim over from an unfinished restore.</summary>
+    public bool IsResumed => _halfRestored.Count > 0;
+
+    /// <exception cref="UpException">A restore of the volume and its companions has not ended.</exception>
+    public static void RefuseHalfRestored(LocalClaim claim, KubeObject volume)
     {
-        string kind = pod.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller")).Text("kind");
+        if (VolumeHold.RestoreOf(volume) is { } command)
+        {
+            throw new UpException($"a restore of {claim.Name} has not ended, so its pod's claims may have files of different moments",
+                $"{command}; to keep them as they are: kubectl annotate pv {claim.Volume} {VolumeHold.Restore}-");
+        }
+    }
+
+    /// <exception cref="UpException">A hold would stop the pod, and it might not come back.</exception>
+    public static async Task RefuseIrreplaceableAsync(KubeClient client, KubeObject pod, CancellationToken stopping)
+    {
+        JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller"));
+        string kind = owner.Text("kind");
         if (IsPlaced(pod) && !pod.IsDeleting && kind is "" or "Job")
         {
             throw kind == "Job"
                 ? new UpException($"the pod {pod.Key} must stop, which may fail its Job", "wait until the Job has ended, or suspend it")
                 : new UpException($"the pod {pod.Key} must stop, and no controller would create it again",
                     "delete it, run the same command again, and then create it anew");
+        }
+
+        if (kind == "StatefulSet" && pod.IsReady() && await FindUnreadyBeforeAsync(client, pod, owner.Text("name"), stopping) is { } first)
+        {
+            throw new UpException($"the pod {pod.Key} must stop, and its StatefulSet would create it again only once {first} is ready",
+                $"kapell why pod/{first} --namespace {pod.Namespace}; or scale the StatefulSet to 0 for this command. "
+                    + ClaimGroup.ScalingCaveat);
         }
     }
 
@@ -136,10 +167,10 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
             return null;
         }, stopping);
 
-    /// <summary>Lets the pods start again on the claims that this command still holds, as they were.</summary>
+    /// <summary>Lets the pods start again on the claims that this command still holds, unless they were half restored before.</summary>
     public async Task GiveUpAsync()
     {
-        foreach (LocalClaim claim in group.Claims)
+        foreach (LocalClaim claim in group.Claims.Except(_halfRestored.Keys))
         {
             _ = await TryTieAsync(claim, isOwn: hold => hold == Id, claim.Node, hold: null, oldCopy: null, CancellationToken.None);
         }
@@ -160,6 +191,27 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         }, stopping);
     }
 
+    /// <returns>The first pod of an ordered StatefulSet that comes before <paramref name="pod"/> and is missing or not ready.</returns>
+    private static async Task<string?> FindUnreadyBeforeAsync(KubeClient client, KubeObject pod, string owner, CancellationToken stopping)
+    {
+        KubeObject? set = await client.FindAsync(Resources.StatefulSets, new ObjectKey(pod.Namespace, owner), stopping);
+        if (set is null || set.Spec.Text("podManagementPolicy") == "Parallel" || !long.TryParse(pod.Name.Split('-')[^1], out long own))
+        {
+            return null;
+        }
+
+        for (long ordinal = set.Spec.Get("ordinals").Long("start"); ordinal < own; ordinal++)
+        {
+            ObjectKey earlier = new(pod.Namespace, $"{owner}-{ordinal}");
+            if ((await client.FindAsync(Resources.Pods, earlier, stopping))?.IsReady() != true)
+            {
+                return earlier.Name;
+            }
+        }
+
+        return null;
+    }
+
     private static bool IsPlaced(KubeObject pod) => pod.Spec.Text("nodeName").Length > 0 && !ClaimGroup.HasFinished(pod);
 
     private static void SetOldCopies(JsonObject volume, string[] outdated)
@@ -169,6 +221,19 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         if (outdated.Length > 0)
         {
             annotations[VolumeHold.OldCopy] = string.Join(',', outdated);
+        }
+    }
+
+    private void InheritRestore(LocalClaim claim, KubeObject volume)
+    {
+        if (!ReplacesFiles)
+        {
+            RefuseHalfRestored(claim, volume);
+        }
+
+        if (VolumeHold.RestoreOf(volume) is { } command)
+        {
+            _halfRestored[claim] = command;
         }
     }
 
@@ -229,13 +294,22 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
                 return null;
             }
 
-            JsonObject changed = volume.ToNode();
+            JsonObject changed = volume.ToNode(), annotations = changed.ObjectOrNew("metadata").ObjectOrNew("annotations");
+            annotations.Remove(VolumeHold.Restore);
+            if (hold is not null)
+            {
+                InheritRestore(claim, volume);
+                if ((RestoreCommand ?? _halfRestored.GetValueOrDefault(claim)) is { } command)
+                {
+                    annotations[VolumeHold.Restore] = command;
+                }
+            }
+
             changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
             SetOldCopies(changed, [.. VolumeHold.OldCopiesOf(volume).Append(oldCopy).OfType<string>().Except([node])]);
             if (oldCopy == claim.Node && !LostNodes.Contains(claim.Node) && !InPlace.Contains(claim))
             {
-                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.MovedFrom] =
-                    $"{claim.Node} {KubeTime.Format(time.GetUtcNow())}";
+                annotations[VolumeHold.MovedFrom] = $"{claim.Node} {KubeTime.Format(time.GetUtcNow())}";
             }
 
             await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);

@@ -87,6 +87,22 @@ internal sealed class LostNodes(KubeClient client, ClusterLayout layout, TimePro
             ? nodes.FirstOrDefault(other => other.IsReady() && EndpointOf(other) == EndpointOf(silent))?.Name : null;
     }
 
+    /// <summary>Lists the Ready nodes, other than a claim's own, that have files in the folder of its volume.</summary>
+    public async Task<List<string>> FindFoldersAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        List<string> keepers = [];
+        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", stopping)).Items)
+        {
+            if (node.Name != claim.Node && node.IsReady() && (await AskAsync(node.Name, stopping)).Disk is not null
+                && await _nodes.LookAsync(claim with { Node = node.Name }, stopping) == VolumeContent.Files)
+            {
+                keepers.Add(node.Name);
+            }
+        }
+
+        return keepers;
+    }
+
     /// <returns>No disk, and the reason, if the node gives no answer.</returns>
     public async Task<(VolumeUsage? Disk, string Fault)> AskAsync(string node, CancellationToken stopping)
     {

@@ -7,59 +7,12 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Component;
-using Kapell.Core.Pods;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Volumes;
-
-/// <summary>A checked move of some claims to one node.</summary>
-/// <param name="Copies">The copy that stands in for each claim of a lost node.</param>
-internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, SavedCopy> Copies)
-{
-    /// <summary>The bytes that the target gets.</summary>
-    public long Bytes { get; init; }
-
-    /// <summary>The copies on other running servers that are much newer than this server's.</summary>
-    public IReadOnlyList<PlacedCopy> NewerElsewhere { get; init; } = [];
-
-    /// <inheritdoc cref="CopyChoice.Doubts"/>
-    public IReadOnlyList<string> Doubts { get; init; } = [];
-
-    /// <summary>See <see cref="NodeVolumes.FindErasureAsync"/>.</summary>
-    public string? Erasure { get; init; }
-
-    /// <summary>The claims whose files the target has already.</summary>
-    public HashSet<LocalClaim> InPlace => [.. Copies.Where(static copy => copy.Value == SavedCopy.Restored).Select(static c => c.Key)];
-
-    public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
-        Copies.GetValueOrDefault(claim) switch
-        {
-            null when claim.Node == Target => $"{claim.Name} stays on {Target}",
-            null => $"{claim.Name} goes from {claim.Node} to {Target}",
-            var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
-            var copy when copy == SavedCopy.Restored => $"{claim.Name} goes to {Target} with the files that are there in "
-                + $"volumes/{claim.Volume}; anything later that only the disk of {claim.Node} has is lost",
-            var copy => $"{claim.Name} goes to {Target} as of {(copy.LeftOn is var (node, _) ? $"its move from {node} at " : "")}"
-                + $"{copy.Describe(now)}; what was written on {claim.Node} since then is lost"
-                + (copy.Damage is null ? copy.OfferOther(claim.Name, now) : $". Its newest copy is DAMAGED: {copy.Damage}"),
-        })).Concat(NewerElsewhere.Select(copy => VisibleText.Line(
-            $"warning: {copy.Place} has a newer copy of {copy.Volume}, {SavedCopy.AgeOf(copy.Time, now)} old; run the command there")))
-        .Concat(Doubts.Append(Erasure).OfType<string>().Distinct().Select(static line => VisibleText.Line($"warning: {line}")))
-        .Concat(WarnOfMix());
-
-    private IEnumerable<string> WarnOfMix()
-    {
-        LocalClaim[] saved = [.. Copies.Keys.Where(claim => Copies[claim] != SavedCopy.Empty && Copies[claim] != SavedCopy.Restored)];
-        if (saved.Any(claim => !Copies[claim].IsBeside(Copies[saved[0]])))
-        {
-            yield return VisibleText.Line("warning: these copies are of different moments. If they must fit together, as a database and "
-                + $"its log, run afterwards: kapell volumes restore {string.Join(' ', saved.Select(static claim => claim.Name))}");
-        }
-    }
-}
 
 /// <summary>Moves local-path volumes to other nodes: from their node if it lives, else from this server's newest copy.</summary>
 /// <param name="limit">See <see cref="HeldClaims"/>.</param>
@@ -96,6 +49,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         Dictionary<LocalClaim, SavedCopy> copies = [];
         if (target is not null && group.Claims.All(claim => claim.Node == target))
         {
+            RefuseHalfRestored(group.Claims, volumes);
             await RefuseMissingFoldersAsync(group.Claims.Where(claim => VolumeHold.Of(volumes[claim]) is not null), stopping);
             return new VolumeMove(group, target, copies);
         }
@@ -105,7 +59,8 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
         }
 
-        CopyChoice choice = new(client, layout, _lost, time) { Progress = Progress };
+        CopyChoice choice = new(client, layout, _lost, time) { Server = Server, Progress = Progress };
+        List<LocalClaim> lost = [];
         long bytes = 0;
         foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
         {
@@ -116,8 +71,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
             if (await _lost.IsLostAsync(claim, Leaving, stopping))
             {
-                copies[claim] = await choice.FindAsync(claim, volumes[claim], group, AllowsEmpty, stopping);
-                bytes += copies[claim].Measure(stopping);
+                lost.Add(claim);
             }
             else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
             {
@@ -130,14 +84,23 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             }
         }
 
+        RefuseHalfRestored(group.Claims.Except(lost), volumes);
+        foreach ((LocalClaim claim, SavedCopy copy) in await choice.FindAsync(lost, volumes, group, AllowsEmpty, stopping))
+        {
+            copies[claim] = copy;
+            bytes += copy.Measure(stopping);
+        }
+
         await HeldClaims.RefuseDoomedAsync(client, group.Claims.Where(claim => !_lost.Contains(claim.Node)), stopping);
         await RefuseFixedPodsAsync(group, target, stopping);
         List<PlacedCopy> newer = await choice.FindNewerAsync(copies.Where(c => _lost.Contains(c.Key.Node)).ToDictionary(),
             Server, stopping);
         VolumeMove move = new(group, Server, copies) { Bytes = bytes, NewerElsewhere = newer, Doubts = choice.Doubts };
-        if (move.InPlace.Any(claim => _lost.Contains(claim.Node)) && (target ??= Server) != Server)
+        target ??= choice.Keepers.Values.FirstOrDefault();
+        if (choice.Keepers.FirstOrDefault(kept => kept.Value != target) is ({ } stray, string keeper))
         {
-            throw new UpException($"only {Server} has files of {group}", $"move it to {Server} first");
+            throw new UpException($"only {keeper} has files of {stray.Name}", choice.Keepers.Values.Distinct().Count() == 1
+                ? $"move it to {keeper} first" : $"copy volumes/{stray.Volume} from there to {target}, and delete it on {keeper}");
         }
 
         Dictionary<LocalClaim, KubeObject> sent = group.Claims.Except(move.InPlace).ToDictionary(static c => c, c => volumes[c]);
@@ -163,6 +126,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             LostNodes = lostNodes,
             Receiver = SharesFolder ? null : move.Target,
             InPlace = move.InPlace,
+            ReplacesFiles = move.Copies.Count == move.Group.Claims.Count,
         };
         LocalClaim[] moving = [.. move.Group.Claims.Where(claim => claim.Node != move.Target)];
         try
@@ -203,6 +167,14 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         return held.AwaitPodsAsync;
     }
 
+    private static void RefuseHalfRestored(IEnumerable<LocalClaim> claims, IReadOnlyDictionary<LocalClaim, KubeObject> volumes)
+    {
+        foreach (LocalClaim claim in claims)
+        {
+            HeldClaims.RefuseHalfRestored(claim, volumes[claim]);
+        }
+    }
+
     /// <summary>The pods that a planned move brings to its target. A workload that is scaled to 0 brings none.</summary>
     private static IEnumerable<KubeObject> PodsAfter(VolumeMove move)
     {
@@ -231,16 +203,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     /// <exception cref="UpException">The target has no files of a claim whose own folder is missing.</exception>
     private async Task RequireFolderOnAsync(string? target, LocalClaim claim, CancellationToken stopping)
     {
-        List<string> keepers = [];
-        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", stopping)).Items.Where(static node => node.IsReady()))
-        {
-            if ((await _lost.AskAsync(node.Name, stopping)).Disk is not null
-                && await _nodes.LookAsync(claim with { Node = node.Name }, stopping) == VolumeContent.Files)
-            {
-                keepers.Add(node.Name);
-            }
-        }
-
+        List<string> keepers = await _lost.FindFoldersAsync(claim, stopping);
         if (target is null || !keepers.Contains(target))
         {
             throw new UpException($"the folder of {claim} is missing",
@@ -290,7 +253,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
             if (!_lost.Contains(pod.Spec.Text("nodeName")))
             {
-                HeldClaims.RefuseIrreplaceable(pod);
+                await HeldClaims.RefuseIrreplaceableAsync(client, pod, stopping);
             }
 
             if (Successors.TemplateOf(pod, group) is { } template && !template.Spec.Has("nodeName"))
@@ -352,7 +315,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         {
             throw new UpException($"no node can take {group}: {string.Join("; ", refusals.Take(5).DefaultIfEmpty("there is none"))}",
                 "mend that, or add a node with kapell invite; kubectl get nodes lists them. If a pod still has its workload's former "
-                    + "selector, scale that workload to 0 for the move");
+                    + $"selector, scale that workload to 0 for the move. {ClaimGroup.ScalingCaveat}");
         }
 
         // Claims that no pod uses may still belong together, as a stopped StatefulSet's do, so those of a namespace get one node.

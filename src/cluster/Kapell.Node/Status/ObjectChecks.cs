@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
@@ -15,7 +16,11 @@ namespace Kapell.Node.Status;
 /// <summary>The part of a server's <see cref="StatusCheck"/> that examines the cluster's objects, once the API answers.</summary>
 internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, ClusterClient api, StatusReport report, TimeProvider time)
 {
+    private const int ProblemsMax = 5;
+
     private readonly KeptFlags _flags = new(layout);
+    private JsonObject[] _nodes = [];
+    private KubeObject[]? _ingresses, _gateways;
 
     /// <summary>True if this server's pods only seem to run, so that it has no DNS, ingress or pod network.</summary>
     public required bool IsSimulated { get; init; }
@@ -32,10 +37,14 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
     public async Task RunAsync()
     {
         JsonObject[] pods = await CheckNodesAndPodsAsync();
-        await CheckWebhooksAsync();
-        await CheckSecretsAsync();
-        await CheckCopiesAsync();
-        await CheckProgressAsync(pods);
+        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        await CheckWebhooksAsync(admin);
+        await CheckSecretsAsync(admin);
+        await CheckCopiesAsync(admin);
+        await CheckPeriodsAsync(admin);
+        await CheckProgressAsync(admin, pods);
+        await CheckServicesAsync(pods);
+        await CheckSiteCertificatesAsync();
     }
 
     /// <returns>All pods.</returns>
@@ -44,6 +53,7 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
         JsonObject[]? nodes = await ListAsync("/api/v1/nodes");
         if (nodes is not null)
         {
+            _nodes = nodes;
             report.Nodes = [.. nodes.Select(report.AddNode)];
             report.Add("node", NodeRange.Conflicts(nodes), healthy: false);
             IEnumerable<KubeObject> others = nodes.Select(KubeObject.From).Where(node => node.Name != ready.NodeName);
@@ -121,22 +131,37 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
 
     private async Task<int[]> ListSitePortsAsync() => HarmfulPods.PortsOfSites(
         ["kapell", .. (_flags.Setting("ingress-class") ?? "").Split(',').Select(static entry => entry.Split('=')[0].Trim())],
-        (await ListAsync("/apis/networking.k8s.io/v1/ingresses") ?? []).Select(KubeObject.From),
-        (await ListAsync("/apis/gateway.networking.k8s.io/v1/gateways") ?? []).Select(KubeObject.From));
+        await ListIngressesAsync(), await ListGatewaysAsync());
+
+    private async Task<KubeObject[]> ListIngressesAsync() => _ingresses ??= await ListSitesAsync("networking.k8s.io", "ingresses");
+
+    private async Task<KubeObject[]> ListGatewaysAsync() => _gateways ??= await ListSitesAsync("gateway.networking.k8s.io", "gateways");
+
+    /// <summary>Lists the Ingresses or Gateways. A failed request fails the report, unless the cluster lacks the resource.</summary>
+    private async Task<KubeObject[]> ListSitesAsync(string group, string resource)
+    {
+        string path = $"/apis/{group}/v1/{resource}";
+        JsonObject[]? sites = await ListAsync(path);
+        if (sites is null && await api.ProbeAsync(path, default) != HttpStatusCode.NotFound)
+        {
+            report.Add("site", $"not checked, because the {resource} cannot be listed", healthy: false);
+        }
+
+        return [.. (sites ?? []).Select(KubeObject.From)];
+    }
 
     private bool Runs(string part) => !IsSimulated && !ready.Disabled.Contains(part);
 
     private string Restart() => $"kapell down --keep-containers {NamedCluster.FlagOf(layout)}; kapell up {NamedCluster.FlagOf(layout)}";
 
     /// <summary>Looks for symptoms only if no cause is known, because a full disk or a dead webhook needs its own command.</summary>
-    private async Task CheckProgressAsync(JsonObject[] pods)
+    private async Task CheckProgressAsync(KubeClient admin, JsonObject[] pods)
     {
         if (!report.IsHealthy)
         {
             return;
         }
 
-        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
         using CancellationTokenSource deadline = new(TimeSpan.FromMinutes(2), time);
         try
         {
@@ -156,9 +181,52 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
         }
     }
 
-    private async Task CheckWebhooksAsync()
+    /// <summary>Looks for this symptom only if no cause is known, as <see cref="CheckProgressAsync"/> does.</summary>
+    private async Task CheckServicesAsync(JsonObject[] pods)
     {
-        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        if (!report.IsHealthy || await FindUnreachableAsync(pods) is [])
+        {
+            return;
+        }
+
+        // The first list of pods is older than that of the slices, which matters during a rollout.
+        await time.DelayAsync(TimeSpan.FromSeconds(2), default);
+        ProblemException[] found = await FindUnreachableAsync(await ListAsync("/api/v1/pods"));
+        report.Add("service", found.Take(ProblemsMax).Select(ProblemException.Show), healthy: false);
+    }
+
+    private async Task<ProblemException[]> FindUnreachableAsync(JsonObject[]? pods)
+    {
+        if (pods is null || await ListAsync("/api/v1/services") is not { } services
+            || await ListAsync("/apis/discovery.k8s.io/v1/endpointslices") is not { } slices)
+        {
+            return [new("not checked, because the pods, Services or EndpointSlices cannot be listed", "run kapell status again")];
+        }
+
+        UnreachableServices unreachable = new(
+            _nodes.Select(KubeObject.From), pods.Select(KubeObject.From), slices.Select(KubeObject.From), time.GetUtcNow());
+        return [.. unreachable.Among(services.Select(KubeObject.From))];
+    }
+
+    private async Task CheckSiteCertificatesAsync()
+    {
+        SiteCertificates certificates = new(await ListIngressesAsync(), await ListGatewaysAsync());
+        JsonObject[]? secrets = certificates.NeedsSecrets ? await ListAsync(SiteCertificates.SecretsPath) : [];
+        if (secrets is null)
+        {
+            report.Add("site", "not checked, because the Secrets cannot be listed", healthy: false);
+            return;
+        }
+
+        foreach ((ProblemException problem, bool hasExpired) in certificates.FindEnding(secrets.Select(KubeObject.From), time.GetUtcNow())
+            .OrderByDescending(static found => found.HasExpired).Take(ProblemsMax))
+        {
+            report.Add("site", ProblemException.Show(problem), healthy: !hasExpired);
+        }
+    }
+
+    private async Task CheckWebhooksAsync(KubeClient admin)
+    {
         try
         {
             report.Add("webhook", (await AdmissionCheck.FindAsync(admin.Config, time, default)).Select(ProblemException.Show), false);
@@ -170,9 +238,8 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
     }
 
     /// <summary>The API server warns of the objects that it cannot decrypt in every list, also in one that selects none.</summary>
-    private async Task CheckSecretsAsync()
+    private async Task CheckSecretsAsync(KubeClient admin)
     {
-        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
         using CancellationTokenSource deadline = new(StatusCheck.AnswersWithin, time);
         using HttpRequestMessage list = new(HttpMethod.Get, new Uri("/api/v1/secrets?labelSelector=kapell.io/none", UriKind.Relative));
         try
@@ -192,11 +259,10 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
         }
     }
 
-    /// <summary>Names the claims that would be lost with their node. That does not make a cluster unhealthy.</summary>
-    private async Task CheckCopiesAsync()
+    /// <summary>Warns of the claims that would be lost with their node. The cluster still counts as healthy.</summary>
+    private async Task CheckCopiesAsync(KubeClient admin)
     {
         const int NamedMax = 5;
-        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
         using CancellationTokenSource deadline = new(StatusCheck.AnswersWithin, time);
         try
         {
@@ -215,6 +281,20 @@ internal sealed class ObjectChecks(ClusterLayout layout, ReadyState ready, Clust
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
             report.Add("volumes", "not checked: " + VisibleText.Line(Polling.Reason(e)));
+        }
+    }
+
+    private async Task CheckPeriodsAsync(KubeClient admin)
+    {
+        using CancellationTokenSource deadline = new(TimeSpan.FromSeconds(30), time);
+        try
+        {
+            List<ProblemException> idle = await UncopiedClaims.FindIdlePeriodsAsync(admin, deadline.Token);
+            report.Add("volumes", idle.Select(ProblemException.Show), healthy: false);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, default))
+        {
+            report.Add("periods", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
         }
     }
 

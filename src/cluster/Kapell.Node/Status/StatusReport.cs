@@ -64,6 +64,11 @@ internal sealed class StatusReport
         {
             Continue($"  next: start that machine again; if it is lost for good, kapell remove {VisibleText.Line(status.Name)}");
         }
+        else if (!status.Ready)
+        {
+            Continue("  next: on that machine, kapell logs kubelet says more. A restart writes its runtime's settings anew: "
+                + "kapell down --keep-containers, and then kapell up, or kapell join on a worker");
+        }
         else if (pressures.Contains("DiskPressure"))
         {
             Continue("  next: make room on its disk; a deleted pod frees its emptyDirs, its logs and what its containers wrote. "

@@ -166,7 +166,8 @@ internal sealed class DeletedVolumes(string volumes)
         }
 
         VolumeFolder.Vacate(Path.Combine(volumes, volume));
-        DurableFile.Rename(deleted.Path, Path.Combine(volumes, volume));
+        UnsyncedFile.Rename(deleted.Path, Path.Combine(volumes, volume));
+        DurableFile.SyncName(Path.Combine(volumes, volume)); // not the former name, whose folder Tidy may just have removed
         return true;
     }
 

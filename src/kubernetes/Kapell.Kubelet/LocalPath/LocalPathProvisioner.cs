@@ -267,8 +267,9 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         string folder = Path.Combine(_folder, volume.Name);
         TimeSpan keep = KeepOf(volume);
 
-        // A folder on another node than the volume's may be a stale copy, so an undo must not find it by the claim.
-        string claim = VolumeHold.NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) ? volume.Spec.Get("claimRef").Text("uid") : "";
+        // An undo must not find a folder by its claim if it may be a stale copy, or may not fit the folders of its pod's other claims.
+        bool isCurrent = VolumeHold.NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) && VolumeHold.RestoreOf(volume) is null;
+        string claim = isCurrent ? volume.Spec.Get("claimRef").Text("uid") : "";
         if (keep > TimeSpan.Zero && new DeletedVolumes(_folder).TryKeep(volume.Name, claim, _queue.Time.GetUtcNow() + keep))
         {
             OnKept?.Invoke();

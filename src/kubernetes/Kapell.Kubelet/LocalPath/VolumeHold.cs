@@ -20,10 +20,19 @@ internal static class VolumeHold
     /// <summary>The annotation of a volume with the node from which its files were last moved, a space, and the time.</summary>
     public const string MovedFrom = "kapell.io/moved-from";
 
+    /// <summary>
+    /// The annotation of a held volume with the command that restores it together with others. Until that command has ended, the volumes
+    /// may have files of different moments.
+    /// </summary>
+    public const string Restore = "kapell.io/unfinished-restore";
+
     public const string Hostname = "kubernetes.io/hostname";
 
     /// <returns>Null if no command holds the volume.</returns>
     public static string? Of(KubeObject volume) => ValuesOf(volume, Key).FirstOrDefault();
+
+    /// <returns>The command of <see cref="Restore"/>; null if the volume is not held by one.</returns>
+    public static string? RestoreOf(KubeObject volume) => Of(volume) is null ? null : volume.Annotations.GetValueOrDefault(Restore);
 
     public static IEnumerable<string> NodesOf(KubeObject volume) => ValuesOf(volume, Hostname);
 

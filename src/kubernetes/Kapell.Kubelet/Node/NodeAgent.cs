@@ -47,6 +47,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     public async Task RunAsync(CancellationToken stopping)
     {
         _stopping = stopping;
+        services.IsAssigned = uid => _workers.TryGetValue(uid, out var entry) && !entry.Worker.IsRemoved;
         pods?.AddHandler(new InformerHandler
         {
             OnAdded = Observe,

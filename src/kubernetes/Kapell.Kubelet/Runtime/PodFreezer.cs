@@ -48,6 +48,14 @@ internal sealed class PodFreezer(KubeletOptions options, TimeProvider time, stri
         return isUsed ? [.. group.Order(StringComparer.Ordinal)] : [];
     }
 
+    /// <summary>Returns the UIDs of the other pods that have one of a pod's local volumes.</summary>
+    public string[] PodsBeside(string uid)
+    {
+        Dictionary<string, string[]> all = VolumesByPod();
+        string[] own = all.GetValueOrDefault(uid, []);
+        return [.. all.Where(other => other.Key != uid && other.Value.Intersect(own).Any()).Select(static other => other.Key)];
+    }
+
     /// <summary>True if a pod has been paused at any time since a timestamp.</summary>
     public bool WasPaused(string uid, long since) => _thawedAt.TryGetValue(uid, out long thawed) && thawed >= since;
 

@@ -226,6 +226,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["localVolumes", string volume, "usage"] when _options.LocalPathDir.Length > 0 => _volumes.UsageAsync(context, volume),
         ["localVolumes", string volume, "companions"] when _options.LocalPathDir.Length > 0 => _copies.CompanionsAsync(context, volume),
         ["localVolumes", string volumes, "copy"] when _options.LocalPathDir.Length > 0 => _copies.CopyAsync(context, volumes.Split(',')),
+        ["localVolumes", string volumes, "replacement"] when _options.LocalPathDir.Length > 0 =>
+            _volumes.ReplaceAsync(context, volumes.Split(',')),
         _ => RouteReadOnlyAsync(context, path),
     };
 

@@ -1,13 +1,11 @@
 using System.Formats.Tar;
 using System.Runtime.Versioning;
 using Kapell.Client;
-using Kapell.Component;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Trees;
 using Kapell.Kubelet.Usage;
-using Kapell.Machinery;
 using Kapell.Storage;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -68,7 +66,9 @@ internal sealed class VolumeEndpoint(string root, string node, KubeClient? clien
                 break;
             case ("PUT", true) when context.Request.Headers.ContainsKey(VolumeHold.Header):
             case ("PUT", false):
-                await ReceiveAsync(context, volume, isTar);
+                Stream body = context.Request.Body;
+                await ReceiveAsync(context, [volume],
+                    _ => isTar ? VolumeArchive.Read(body, volume, isFromKubelet: false) : TreeArchive.Read(body));
                 break;
             case ("PUT" or "POST", true):
                 await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");
@@ -76,6 +76,37 @@ internal sealed class VolumeEndpoint(string root, string node, KubeClient? clien
             default:
                 await KubeletServer.TextAsync(context, 405, "use GET, PUT or POST");
                 break;
+        }
+    }
+
+    /// <summary>
+    /// A PUT to <c>/localVolumes/NAMES/replacement</c> replaces the files of several held volumes together. Its <see cref="TreeArchive"/>
+    /// has one <see cref="VolumePart"/> for each, in the same order.
+    /// </summary>
+    public async Task ReplaceAsync(HttpContext context, string[] volumes)
+    {
+        if (context.Request.Method != "PUT" || !context.Request.Headers.ContainsKey(VolumeHold.Header) || !volumes.All(IsName))
+        {
+            await KubeletServer.TextAsync(context, 400, "use PUT, with the names of local-path volumes and their hold");
+            return;
+        }
+
+        context.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
+        using IEnumerator<TreeEntry> entries = TreeArchive.Read(context.Request.Body).GetEnumerator();
+        bool hasMore = await Task.Run(entries.MoveNext, context.RequestAborted);
+        await ReceiveAsync(context, volumes, ReadPart);
+
+        IEnumerable<TreeEntry> ReadPart(string volume)
+        {
+            if (!hasMore || entries.Current != new VolumePart(volume))
+            {
+                throw new InvalidDataException($"the archive lacks {volume}");
+            }
+
+            while ((hasMore = entries.MoveNext()) && entries.Current is not VolumePart)
+            {
+                yield return entries.Current;
+            }
         }
     }
 
@@ -101,78 +132,30 @@ internal sealed class VolumeEndpoint(string root, string node, KubeClient? clien
         }
     }
 
-    /// <summary>Builds the volume, and answers with its <see cref="TreeBuilder.Shortfall"/>.</summary>
-    private async Task ReceiveAsync(HttpContext context, string volume, bool isTar)
+    /// <summary>Builds the volumes, and answers with a line for each: its <see cref="TreeBuilder.Shortfall"/>, or nothing.</summary>
+    /// <param name="read">Gives the entries of each volume in turn.</param>
+    private async Task ReceiveAsync(HttpContext context, string[] volumes, Func<string, IEnumerable<TreeEntry>> read)
     {
-        string staging = ReceivingFolders.PathOf(root, volume);
-        if (!ReceivingFolders.TryTake(staging))
-        {
-            await KubeletServer.TextAsync(context, 409, "another request is filling the volume");
-            return;
-        }
-
-        string? shortfall;
+        string[] staging = [.. volumes.Select(volume => ReceivingFolders.PathOf(root, volume)).Where(ReceivingFolders.TryTake)];
+        string? answer;
         try
         {
-            shortfall = await Task.Run(BuildAsync, context.RequestAborted);
+            answer = staging.Length < volumes.Length ? null : await Task.Run(BuildAsync, context.RequestAborted);
         }
         finally
         {
-            ReceivingFolders.Release(staging);
+            Array.ForEach(staging, ReceivingFolders.Release);
         }
 
-        await context.Response.WriteAsync(shortfall ?? "", context.RequestAborted);
+        await (answer is null ? KubeletServer.TextAsync(context, 409, "another request is filling the volume")
+            : context.Response.WriteAsync(answer, context.RequestAborted));
 
-        async Task<string?> BuildAsync()
+        async Task<string> BuildAsync()
         {
-            Stream body = context.Request.Body;
-            using TreeBuilder builder = new(staging);
-            builder.Build(isTar ? VolumeArchive.Read(body, volume, isFromKubelet: false) : TreeArchive.Read(body));
-            if (context.Request.Headers[VolumeHold.Header].FirstOrDefault() is { } hold)
-            {
-                builder.Sync(); // so that the volume is without a folder only for a moment
-                await SetAsideAsync(volume, hold, context.RequestAborted);
-            }
-
-            VolumeFolder.Vacate(Path.Combine(root, volume));
-            builder.Commit(Path.Combine(root, volume));
-            return builder.Shortfall.Summary;
-        }
-    }
-
-    /// <exception cref="IOException">The caller has lost its hold, or a pod still uses the files.</exception>
-    private async Task SetAsideAsync(string volume, string hold, CancellationToken cancellation)
-    {
-        KubeObject? current = client is null ? null : await client.FindAsync(Resources.PersistentVolumes, new("", volume), cancellation);
-        if (current is null || VolumeHold.Of(current) != hold)
-        {
-            throw new IOException("another command has taken the volume over");
-        }
-
-        if (freezer.CompanionsOf(volume) is not [])
-        {
-            throw new IOException("a pod uses the volume");
-        }
-
-        if (MountTable.AtOrBelow(Path.Combine(root, volume)) is [var mount, ..])
-        {
-            throw new IOException($"{mount} is a mount point; unmount it first");
-        }
-
-        if (!VolumeFolder.HasFiles(Path.Combine(root, volume)))
-        {
-            return;
-        }
-
-        bool isOwn = VolumeHold.NodesOf(current).Contains(node);
-        string mark = isOwn ? DeletedVolumes.Rewound : DeletedVolumes.Replaced;
-        if (!isOwn && VolumeFolder.MayBeOnlyPlace(root, current, node))
-        {
-            VolumeFolder.SetAside(root, volume);
-        }
-        else if (!new DeletedVolumes(root).TryKeep(volume, mark, time.GetUtcNow() + DeletedVolumes.UsualKeep))
-        {
-            throw new IOException("the disk is too full to set the volume's files aside");
+            using VolumeReplacement replacement = new(root, node, client, freezer, time);
+            string[] shortfalls = [.. volumes.Select(volume => replacement.Build(volume, read(volume)) ?? "")];
+            await replacement.CommitAsync(context.Request.Headers[VolumeHold.Header].FirstOrDefault(), context.RequestAborted);
+            return string.Join('\n', shortfalls.Select(static line => line.ReplaceLineEndings(" ")));
         }
     }
 

@@ -6,6 +6,7 @@ using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Volumes;
 
@@ -17,6 +18,23 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
     private const int BlockDevice = 0x6000; // S_IFBLK
     private readonly VolumeTurns _turns = new();
     private readonly VolumesDisk _disk = new(options.LocalPathDir);
+
+    /// <summary>Looks for a provisioned volume whose folder was deleted after the pod had mounted it.</summary>
+    /// <returns>The volume's name; null if there is none.</returns>
+    public static string? FindDeleted(KubeletOptions options, Pod pod)
+    {
+        static bool IsDeleted(string mount)
+        {
+            // The count of links spares reading the table of mounts, but some file systems always give 0.
+            using SafeFileHandle root = FileCalls.OpenFolder("/");
+            using SafeFileHandle open = FileCalls.OpenName(root, FileCalls.Name(mount));
+            return !open.IsInvalid && FileCalls.StatusOf(open).Links == 0 && MountTable.ShowsDeletedFolder(mount);
+        }
+
+        string mounts = MountsOf(options, pod);
+        return options.LocalPathDir.Length == 0 || !Directory.Exists(mounts) ? null
+            : Path.GetFileName(Directory.EnumerateFileSystemEntries(mounts, "pvc-*").FirstOrDefault(IsDeleted));
+    }
 
     /// <returns>The path on the host of a hostPath volume.</returns>
     public string SetUpHostPath(JsonElement source) => HostPaths.Check(source, options.HostPathMap);
@@ -53,7 +71,7 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
             return device ?? throw new VolumeException($"path \"{path}\" is no block device");
         }
 
-        string inPod = Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume", volume.Name);
+        string inPod = Path.Combine(MountsOf(options, pod), volume.Name);
         if (device is not null)
         {
             // The kernel gives all mounts of a device one file system, so each pod has its own mount.
@@ -84,6 +102,9 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
 
         return path;
     }
+
+    private static string MountsOf(KubeletOptions options, Pod pod) =>
+        Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume");
 
     /// <returns>NAMESPACE/NAME; null if the volume is not the local-path provisioner's.</returns>
     private static string? LocalClaimOf(KubeObject volume) =>

@@ -19,7 +19,7 @@ using Wait = Kapell.TestKit.Wait;
 namespace Kapell.Cluster.Tests.Up;
 
 /// <summary>Runs <c>kapell backup</c> and <c>kapell restore --only</c> against a server with controllers, but without a node.</summary>
-public sealed class BackupCommandTests : IAsyncLifetime
+public sealed partial class BackupCommandTests : IAsyncLifetime
 {
     private const string Pod = """ "containers":[{"name":"a","image":"a"}] """;
     private const string Workload = $$"""
@@ -139,68 +139,6 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Contains("Complete", (await FindAsync(Resources.Jobs, "charge"))!.Status.Items("conditions").Select(c => c.Text("type")));
         await UntilAsync(Resources.Jobs, "running", static o => o!.Status.Items("conditions").Any());
         Assert.Empty((await _client.ListAsync(Resources.Pods, "shop", None)).Items);
-    }
-
-    [Theory]
-    [InlineData("--backup-volumes", "--at=now", "the last row")]
-    [InlineData("--backup-volumes", "--at=", "a row")]
-    [InlineData("--backup-volumes=false", "--at=", "the last row")]
-    public async Task An_undo_takes_the_deleted_folder_and_a_named_backup_its_own_files(string content, string moment, string expected)
-    {
-        string file = Path.Combine(_folder.FullName, "named"), row = Path.Combine(_layout.Volumes, "pvc-db", "row");
-        await ClaimAsync("db", "Delete", "a row");
-        await RunAsync(0, "backup", "save", file, content);
-        await File.WriteAllTextAsync(row, "the last row", None);
-        string uid = (await FindAsync(Resources.PersistentVolumeClaims, "db"))!.Uid;
-        await DeleteShopAsync();
-        Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", uid, DateTimeOffset.MaxValue)); // as the provisioner does
-        Directory.CreateDirectory(Path.GetDirectoryName(row)!); // as it does when it must repeat the deletion
-        await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
-        await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
-        await RunAsync(0, "backup", "save");
-        Assert.False(Assert.Single(ClusterBackup.ReadTable(Backup, BackupPhrase.Ensure(_layout), TimeProvider.System).Table).HasFiles);
-
-        await RunAsync(0, "restore", file, moment, "--only", "shop", "--dry-run");
-        Assert.False(File.Exists(row));
-        await RunAsync(0, "restore", file, moment, "--only", "shop");
-
-        await UntilAsync(Resources.PersistentVolumeClaims, "db", static o => o?.Status.Text("phase") == "Bound");
-        Assert.Equal(expected, await File.ReadAllTextAsync(row, None));
-    }
-
-    [Fact]
-    public async Task A_copy_of_a_claim_does_not_get_the_volume_of_its_original()
-    {
-        await ClaimAsync("db", "Retain", "a row");
-        await CreateAsync(Resources.PersistentVolumeClaims, "PersistentVolumeClaim", "clone",
-            """ "spec":{"volumeName":"pvc-db","accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"} } } """);
-        await RunAsync(0, "backup", "save");
-        await DeleteShopAsync();
-        await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
-        await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
-
-        Assert.Contains("belongs to the claim shop/db", await RunAsync(1, "restore", Backup, "--only", "shop"), StringComparison.Ordinal);
-
-        await UntilAsync(Resources.PersistentVolumeClaims, "db", static o => o?.Status.Text("phase") == "Bound");
-    }
-
-    [Fact]
-    public async Task A_StatefulSet_gets_no_empty_claim_in_place_of_one_that_was_being_deleted()
-    {
-        await ClaimAsync("data-db-0", "Delete", "a row");
-        await PatchAsync(Resources.PersistentVolumeClaims, "data-db-0", """{"metadata":{"finalizers":["example.com/hold"]}}""");
-        await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", $$"""
-            "spec":{"replicas":0,"selector":{"matchLabels":{"app":"db"} },
-              "template":{"metadata":{"labels":{"app":"db"} },"spec":{ {{Pod}} } },"volumeClaimTemplates":[{"metadata":{"name":"data"},
-                "spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"} } } }] }
-            """);
-        await _client.DeleteAsync(Resources.PersistentVolumeClaims, new ObjectKey("shop", "data-db-0"), DeleteOptions.None, None);
-        await RunAsync(0, "backup", "save");
-        await _client.DeleteAsync(Resources.StatefulSets, new ObjectKey("shop", "db"), DeleteOptions.None, None);
-
-        Assert.Contains("it would get an empty claim", await RunAsync(1, "restore", Backup, "--only", "shop"));
-        Assert.Null(await FindAsync(Resources.StatefulSets, "db"));
-        await RunAsync(0, "restore", Backup, "--only", "shop", "--allow-empty-volumes");
     }
 
     [Fact]

@@ -76,7 +76,7 @@ public sealed class CopyGroupsTests
         List<string> found = [];
         foreach (LocalClaim first in groups.Wanted)
         {
-            LocalClaim[] group = await groups.OfAsync(first, (await groups.MountedWithAsync(first))!);
+            (LocalClaim[] group, _) = await groups.OfAsync(first, (await groups.MountedWithAsync(first))!);
             found.Add(string.Join(' ', group.Select(static claim => claim.Volume).Order(StringComparer.Ordinal)));
         }
 

@@ -77,7 +77,7 @@ public sealed class NodeVolumesTests
         ClaimRestore restore =
             new(new BackupObjects(client, space, [], [], []), live.Client, files, nodes, "other", TimeProvider.System, isDryRun: false);
         JsonObject deleted = JsonNode.Parse("""{"metadata": {"name": "one"}, "spec": {"volumeName": "pvc-one"}}""")!.AsObject();
-        Assert.Equal("with its files from the backup, on one", await restore.PrepareAsync(deleted, None));
+        Assert.Equal("with its files from the backup, on one", await restore.PrepareAsync(deleted, false, None));
         Assert.Equal("one", Assert.Single(await LocalClaims.ListAsync(live.Client, None)).Node);
         Assert.True(rows.SequenceEqual(File.ReadAllBytes(file)));
 
@@ -89,7 +89,7 @@ public sealed class NodeVolumesTests
         await next.Client.CreateAsync(Resources.Nodes, "", JsonNode.Parse("""{"metadata": {"name": "lost"}}""")!, None);
         BackupObjects objects = new(client, space, [], [], []);
         ClaimRestore undo = new(objects, next.Client, files, nodes, "other", TimeProvider.System, isDryRun: false) { IsUndo = true };
-        Assert.Equal("with its files as they were when it was deleted, on one", await undo.PrepareAsync(deleted, None));
+        Assert.Equal("with its files as they were when it was deleted, on one", await undo.PrepareAsync(deleted, false, None));
         Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
 
         // In a folder that server and worker share, the files of an interrupted undo stay the worker's.
@@ -99,25 +99,26 @@ public sealed class NodeVolumesTests
             IsShared = true,
         };
         ClaimRestore repeated = new(objects, third.Client, shared, nodes, "other", TimeProvider.System, isDryRun: false);
-        Assert.Equal("with the files that are still on one", await repeated.PrepareAsync(deleted, None));
+        Assert.Equal("with the files that are still on one", await repeated.PrepareAsync(deleted, false, None));
 
         // A second undo to the same moment takes the backup's files, and names the folder of the first undo's claim.
         Assert.True(new DeletedVolumes(layout.Volumes).TryKeep(claim.Volume, $"{Guid.NewGuid()}", DateTimeOffset.MaxValue));
         await using TestCluster fourth = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
         ClaimRestore again = new(objects, fourth.Client, files, nodes, "other", TimeProvider.System, isDryRun: false) { IsUndo = true };
-        Assert.Contains("has also kept its folder", await again.PrepareAsync(deleted, None), StringComparison.Ordinal);
+        Assert.Contains("has also kept its folder", await again.PrepareAsync(deleted, false, None), StringComparison.Ordinal);
 
         // A claim whose folder is lost, and that no backup has, starts empty only on request.
         FolderTree.Delete(layout.Volumes);
         using BackupVolumes none = new(other.Volumes, "", "", static _ => false, new(TimeProvider.System, null), warnings);
         ClaimRestore Mending(bool allowsEmpty) =>
             new(objects, client, none, nodes, "other", TimeProvider.System, isDryRun: false) { AllowsEmpty = allowsEmpty };
-        await Assert.ThrowsAsync<UpException>(() => Mending(allowsEmpty: false).MendAsync(KubeObject.From(deleted), None));
-        Assert.StartsWith("EMPTY", await Mending(allowsEmpty: true).MendAsync(KubeObject.From(deleted), None), StringComparison.Ordinal);
+        await Assert.ThrowsAsync<UpException>(() => Mending(allowsEmpty: false).MendAsync(KubeObject.From(deleted), false, None));
+        string? note = await Mending(allowsEmpty: true).MendAsync(KubeObject.From(deleted), isNamed: false, None);
+        Assert.StartsWith("EMPTY", note, StringComparison.Ordinal);
         Assert.Equal(VolumeContent.Empty, await nodes.LookAsync(claim, None));
 
         JsonObject lost = JsonNode.Parse("""{"metadata": {"name": "lost"}, "spec": {"volumeName": "pvc-lost"}}""")!.AsObject();
-        UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(lost, None));
+        UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(lost, false, None));
         Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);
     }
 

@@ -344,6 +344,64 @@ public sealed class UnattendedTests
     }
 
     [Theory]
+    [InlineData("Running")]
+    [InlineData("Pending")]
+    public void A_claim_without_its_volume_is_named_with_the_restore_that_mends_it(string phase)
+    {
+        KubeObject pod = Parse($$"""
+            {metadata: {namespace: shop, name: db}, spec: {volumes: [{persistentVolumeClaim: {claimName: data} }]},
+             status: {phase: {{phase}} } }
+            """);
+        KubeObject claim = Parse("{metadata: {namespace: shop, name: data}, status: {phase: Lost}}");
+
+        ProblemException found = Assert.Single(new HarmfulPods([pod]).OnDeletedClaims([claim], DateTimeOffset.UtcNow));
+
+        Assert.EndsWith("--only shop/pvc/data", found.NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_CronJob_whose_Jobs_are_refused_is_named_until_one_is_created()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        KubeObject nightly = await server.Client.CreateAsync(Resources.CronJobs, "default", Parse("""
+            {metadata: {name: nightly}, spec: {schedule: '@yearly',
+              jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}}}}
+            """).ToNode(), None);
+        await server.Client.PatchAsync(Resources.CronJobs, nightly.Key, PatchKind.Merge,
+            Parse("{status: {lastSuccessfulTime: '2026-01-01T00:00:00Z'}}").ToNode(), RequestOptions.For("status"), None);
+        async Task<List<ProblemException>> FindAfterAsync(string reason)
+        {
+            await server.Client.CreateAsync(Resources.Events, "default", Parse($$"""
+                {metadata: {generateName: a}, involvedObject: {kind: CronJob, namespace: default, name: nightly, uid: {{nightly.Uid}} },
+                 reason: {{reason}}, message: exceeded quota, firstTimestamp: '2026-01-02T00:00:00Z'}
+                """).ToNode(), None);
+            return await new StuckWorkloads(server.Client, static _ => "", TimeProvider.System).FindAsync([], None);
+        }
+
+        Assert.EndsWith("refused: exceeded quota", Assert.Single(await FindAfterAsync("FailedCreate")).Why, StringComparison.Ordinal);
+        Assert.Empty(await FindAfterAsync("SuccessfulCreate"));
+    }
+
+    [Fact]
+    public async Task An_evicted_pod_without_a_controller_is_a_fault()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        KubeObject pod = Parse("""
+            {metadata: {namespace: default, name: db, uid: db, creationTimestamp: '2026-01-01T00:00:00Z'},
+             spec: {nodeName: one, restartPolicy: Always},
+             status: {phase: Failed, reason: Evicted, message: The node was low on memory., startTime: '2026-01-01T00:00:00Z',
+               conditions: [{type: Ready, status: 'False', lastTransitionTime: '2026-02-01T00:00:00Z'}]} }
+            """);
+
+        ProblemException found =
+            Assert.Single(await new StuckWorkloads(server.Client, static _ => "", TimeProvider.System).FindAsync([pod], None));
+
+        Assert.EndsWith("no controller replaces it: The node was low on memory.", found.Why, StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData(2)]
     [InlineData(-2)]
     public async Task A_successor_whose_binding_is_rejected_is_named_also_after_the_clock_was_set_back(int hours)

@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Year.Cluster;
+using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Year;
 
@@ -17,6 +18,9 @@ internal static class Judge
             await using YearCluster cluster = new(plan.Shape, journal);
             await cluster.StartAsync();
             Checker checker = new(cluster);
+
+            // The first start also unpacks the images and creates the database. If it fails, the checker says why.
+            _ = await Owner.FailureAsync(() => Application.ProbeAsync(cluster), 2 * Wait.Deadline);
             await checker.AfterEpisodeAsync();
             if (plan.Shape.HasCopies)
             {
