@@ -5,6 +5,13 @@ export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 # Programs that the tests build from committed sources, for all clones and worktrees of this user.
 test_cache=${XDG_CACHE_HOME:-${HOME:-$root/artifacts}/.cache}/kapell-tests
 
+# committed_key PATH...: prints a digest of these sources, the version's tags and the tools. Fails unless the sources are those of HEAD.
+committed_key() {
+  local changes
+  [ -e .git ] && changes=$(git status --porcelain -- "$@") && [ -z "$changes" ] &&
+    { git ls-tree HEAD -- "$@" && git tag --merged && dotnet --version && uname -m; } | sha256sum | cut -c1-32
+}
+
 # is_current PROGRAM STAMP: succeeds if PROGRAM exists and no source file is newer than STAMP.
 is_current() {
   [ -x "$1" ] && [ -f "$2" ] &&

@@ -156,5 +156,9 @@ public sealed class TestProcess : IAsyncDisposable
     [DllImport("libc", EntryPoint = "kill")]
     private static extern int Kill(int process, int signal);
 
-    public sealed record Outcome(int ExitCode, string Output, string Errors);
+    public sealed record Outcome(int ExitCode, string Output, string Errors)
+    {
+        /// <summary>The text is one line, because the summary of a run shows only a failure's first lines.</summary>
+        public override string ToString() => $"exit code {ExitCode}; errors: {Errors}; output: {Output}".ReplaceLineEndings(" | ");
+    }
 }

@@ -14,7 +14,7 @@ public sealed class ConsulDamageTests
     public async Task The_intact_server_wins_and_a_backup_only_on_a_persons_word_and_a_split_is_named()
     {
         await using MachineLab lab = new();
-        await lab.UpAsync(nodes: 0, "--servers=3");
+        await lab.WithWeightAsync(processes: 3, lab.UpAsync(nodes: 0, "--servers=3"));
         Shell[] all = [lab.On("server1"), lab.On("server2"), lab.On("server3")], damaged = all[..2];
         Shell intact = all[2];
         string[] addresses = await Task.WhenAll(all.Select(static async server => (await server.RunAsync("hostname -i")).Trim()));

@@ -15,7 +15,7 @@ public sealed class LongLanesFirst : ITestCollectionOrderer
     private static readonly string[] Longest =
     [
         Lanes.Clusters, Lanes.MoreClusters, nameof(ShortDrillTests), nameof(HostingTests), nameof(ApplicationTests), nameof(NewcomerTests),
-        nameof(DevelopmentTests), nameof(FaultTests), nameof(ManualTests),
+        nameof(DevelopmentTests), nameof(FaultTests), nameof(ManualTests), nameof(StuckWorkloadTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)

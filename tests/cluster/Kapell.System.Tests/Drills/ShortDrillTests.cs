@@ -2,7 +2,7 @@ using Kapell.SystemTests.Harness;
 
 namespace Kapell.SystemTests.Drills;
 
-/// <summary>Drills that <see cref="DrillTests"/> and CI's years leave out. They mostly wait, so they start beside the builds.</summary>
+/// <summary>The drills that no other test of CI covers. They mostly wait, so they start beside the builds.</summary>
 [Trait(Suite.Name, Suite.Slow)]
 [Trait(Suite.Stage, Suite.Background)]
 [TestMethodOrderer(typeof(SourceOrder))]
@@ -10,6 +10,10 @@ public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
 {
     [Fact(Explicit = true)]
     public Task A_killed_process_returns() => RunAsync(static cluster => cluster.KillProcessAsync("server1"));
+
+    [Fact(Explicit = true)]
+    public Task A_machine_takes_its_program_back_if_the_new_one_does_not_start() =>
+        RunAsync(static cluster => cluster.UpgradeToBrokenProgramAsync("server1"));
 
     [Fact(Explicit = true)]
     public Task All_servers_crash_and_return() => RunAsync(static cluster => cluster.CrashAllAsync());

@@ -14,6 +14,13 @@ internal sealed class MachineLab : IAsyncDisposable
     public const string Wipe = "kapell down --now; find /var/lib/kapell -mindepth 1 -delete; test ! -e /var/lib/kapell/conf";
 
     private static readonly TimeSpan CommandMax = 3 * Wait.Deadline;
+
+    /// <summary>
+    /// Starts <c>kapell lab</c> without the system's CAs, which its offline machines have no use for. .NET would parse them all in each
+    /// process, for a quarter of the CPU time of a server's start. The scripts and <see cref="Workstation"/> keep them.
+    /// </summary>
+    private static readonly string[] Lab = ["env", "SSL_CERT_FILE=/dev/null/none", "SSL_CERT_DIR=/dev/null/none", Programs.Kapell, "lab"];
+
     private static readonly bool IsUnified = File.Exists("/sys/fs/cgroup/cgroup.controllers");
     private readonly HashSet<string> _used = [];
 
@@ -35,16 +42,16 @@ internal sealed class MachineLab : IAsyncDisposable
             _used.Add(machine);
         }
 
-        return new Shell(Programs.Kapell, "lab", "exec", "--name", Name, machine);
+        return new Shell([.. Lab, "exec", "--name", Name, machine]);
     }
 
     /// <summary>A shell on a machine whose kubectl uses another kubeconfig there.</summary>
     public Shell WithKubeconfig(string machine, string file) =>
-        new(Programs.Kapell, "lab", "exec", "--name", Name, machine, "env", $"KUBECONFIG={file}");
+        new([.. Lab, "exec", "--name", Name, machine, "env", $"KUBECONFIG={file}"]);
 
     /// <summary>Runs a command of <c>kapell lab</c>, which must succeed.</summary>
     public Task<string> LabAsync(string verb, params string[] arguments) =>
-        TestProcess.RunAsync(RunLimit.Shorten(CommandMax), Programs.Kapell, ["lab", verb, "--name", Name, .. arguments]);
+        TestProcess.RunAsync(RunLimit.Shorten(CommandMax), Lab[0], [.. Lab[1..], verb, "--name", Name, .. arguments]);
 
     /// <summary>Starts the machines <c>server</c>, <c>node1</c> and so on.</summary>
     public Task<string> UpAsync(int nodes, params string[] flags) =>

@@ -12,6 +12,7 @@ namespace Kapell.SystemTests.Sites;
 /// <remarks><c>KAPELL_SEED</c> chooses the visitors.</remarks>
 [Trait(Suite.Name, Suite.Slow)]
 [Trait(Suite.Stage, Suite.Last)]
+[Collection(Lanes.Alone)]
 public sealed class HonestTrafficTests
 {
     private const int MemoryMebibytes = 256, NginxPort = 8443;
@@ -47,7 +48,6 @@ public sealed class HonestTrafficTests
         bool hasOneAddress = seed % 2 == 1;
         await using MachineLab lab = new();
         await lab.StartAsync(Programs.ImagesFolder, $"--ingress-memory {MemoryMebibytes}Mi");
-        lab.SetWeight(processes: 8); // A proxy that starves beside other labs would miss its own deadline for connecting to a pod.
         Shell server = lab.On("server");
         await lab.InstallAsync(nginx, "server", "/tmp/nginx");
         await PublishAsync(server);
