@@ -30,6 +30,7 @@ public sealed class SiteTests
         await using (Visitors visitors = await Visitors.StartAsync(server, new Uri("http://site.test/"), perSecond: 100))
         {
             await OutlivesTheServerAsync(lab, visitors);
+            await OutlivesALateShimAsync(server, visitors);
             await OutlivesFloodsAsync(server, visitors);
             await IsReplacedAsync(server, visitors);
         }
@@ -93,6 +94,25 @@ public sealed class SiteTests
         await lab.On("server").UntilAsync("curl -sfm 60 --noproxy '*' -H 'Host: later.test' http://127.0.0.1/");
         await visitors.AssertServedAsync(500);
         Assert.Equal(process, await lab.RunAsync(Processes));
+    }
+
+    /// <summary>Each upgrade restarts containerd. On a busy or swapping machine, the pods' shims answer it late.</summary>
+    private static async Task OutlivesALateShimAsync(Shell server, Visitors visitors)
+    {
+        string pod = await server.RunAsync("pgrep -x 'pause|nginx'");
+        await server.RunAsync($"""
+            set -e
+            shim=$(pgrep containerd-shim)
+            kapell down --keep-containers
+            (
+              until pgrep -x containerd; do sleep 0.01; done
+              kill -STOP $shim; sleep 7; kill -CONT $shim
+            ) &
+            {Up}
+            wait $!
+            """);
+        await visitors.AssertServedAsync(100);
+        Assert.Equal(pod, await server.RunAsync("pgrep -x 'pause|nginx'"));
     }
 
     /// <summary>Sends the same bytes over many connections of one client, and leaves them open.</summary>

@@ -70,6 +70,10 @@ internal sealed class ContainerdConfig(ClusterLayout layout, NodePrograms progra
             new("disabled_plugins", $"[{string.Join(", ", unused)}]"), new("grpc.address", Quote(layout.ContainerdSocket)),
             new("metrics.address", Quote("")),
 
+            // At its start, containerd kills each pod whose shim answers late: by default after 5 and 2 s, which a busy machine exceeds.
+            new("timeouts.\"io.containerd.timeout.shim.load\"", Quote("15s")),
+            new("timeouts.\"io.containerd.timeout.task.state\"", Quote("15s")),
+
             // Since 2.0 on by default, at one socket for the whole machine: it belongs to the machine's own containerd.
             new("plugins.\"io.containerd.nri.v1.nri\".disable", "true"),
             new(Cri + ".sandbox_image", Quote(PauseImage)), new(Cri + ".disable_tcp_service", "true"),

@@ -54,7 +54,7 @@ internal sealed class Visitors : IAsyncDisposable
     {
         int wanted = _answers + requests;
         await Wait.UntilAsync(() => _answers >= wanted || !_failures.IsEmpty, () => $"{_answers} answers", within: 3 * Wait.Deadline);
-        Assert.Empty(_failures);
+        Assert.True(_failures.IsEmpty, $"{_failures.Count} requests failed, the first at {_failures.FirstOrDefault()}");
         foreach (StreamReader stream in _streams)
         {
             await stream.BaseStream.WriteAsync(Encoding.ASCII.GetBytes($"{wanted}\n"), _leaving.Token);
