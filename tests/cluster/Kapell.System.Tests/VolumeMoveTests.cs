@@ -66,6 +66,7 @@ public sealed class VolumeMoveTests
         await AKilledMoveIsNamedAndCalledOffAsync(server, node);
         await AnUndoFindsAMovedVolumeAsync(server, node);
         await ACopyIsRestoredAsync(server, node);
+        await AReplacedFolderRestartsItsContainersAsync(server, node);
         await ADeletedFolderStopsItsPodUntilItIsRestoredAsync(server, node);
         await ADeadNodesVolumesComeFromTheirCopyAsync(lab, server);
         await AServerOfAnotherNameTakesTheRestoredVolumesAsync(server);
@@ -412,6 +413,16 @@ public sealed class VolumeMoveTests
         await server.RunAsync("kubectl exec db-0 -- test ! -e /log/later");
         await node.RunAsync("grep -x third /var/lib/kapell/volumes/.deleted/*/mark");
         await server.UntilAsync("^3$", "kubectl get pv -o name | wc -l");
+    }
+
+    private static async Task AReplacedFolderRestartsItsContainersAsync(Shell server, Shell node)
+    {
+        string volume = (await server.RunAsync("kubectl get pvc tmp-db-0 -o 'jsonpath={.spec.volumeName}'")).Trim();
+        await node.RunAsync($"cd /var/lib/kapell/volumes && cp -a {volume} ../new && touch ../new/new");
+        await node.RunAsync($"cd /var/lib/kapell/volumes && mv {volume} ../old && mv ../new {volume}");
+        await server.UntilAsync("kubectl annotate pod db-0 --overwrite poke=$(date +%s) && kubectl exec db-0 -- rm /cache/new");
+        await server.UntilAsync($"{volume} was replaced", "kubectl get events");
+        await node.RunAsync("rm -r /var/lib/kapell/old");
     }
 
     private static async Task ADeletedFolderStopsItsPodUntilItIsRestoredAsync(Shell server, Shell node)

@@ -70,8 +70,8 @@ internal sealed class ChangedClaims(SavedGroups groups, KubeClient live, BackupV
         }
         catch (Exception e) when (e is UpException || Polling.IsTransient(e, stopping))
         {
-            return "warning: it still has the former folder. If that is deleted, its node kills its containers within two minutes. "
-                + $"If you have moved the folder away, restart the pod: {ProblemException.Inline(e)}";
+            return "warning: it still has the former folder, so its node kills its containers within two minutes. "
+                + $"It is not restarted now: {ProblemException.Inline(e)}";
         }
     }
 }

@@ -90,6 +90,9 @@ internal sealed partial class HostFiles : IHostFiles
         }
     }
 
+    public bool ShowsOtherFolder(string source, string target) =>
+        Directory.Exists(target) && IdentityOf(source) != IdentityOf(target) && MountTable.IsMountPoint(target);
+
     /// <summary>Calls mount(2) without a file system type.</summary>
     public static void MountWith(int flags, string source, string target)
     {

@@ -25,6 +25,9 @@ internal interface IHostFiles
         // Only tools on a real machine read the target.
     }
 
+    /// <summary>True if an earlier <see cref="BindFolder"/> has mounted another folder than the source at the target.</summary>
+    bool ShowsOtherFolder(string source, string target) => false;
+
     /// <summary>Unmounts everything at and below the path.</summary>
     /// <exception cref="IOException">A mount cannot be removed.</exception>
     void UnmountAll(string path);

@@ -16,6 +16,7 @@ namespace Kapell.Kubelet.Volumes;
 internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, VolumeOwnership ownership)
 {
     private const int BlockDevice = 0x6000; // S_IFBLK
+    private const string ReplacedMark = "replaced-";
     private readonly VolumeTurns _turns = new();
     private readonly VolumesDisk _disk = new(options.LocalPathDir);
 
@@ -35,6 +36,13 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
         return options.LocalPathDir.Length == 0 || !Directory.Exists(mounts) ? null
             : Path.GetFileName(Directory.EnumerateFileSystemEntries(mounts, "pvc-*").FirstOrDefault(IsDeleted));
     }
+
+    /// <summary>Looks for a provisioned volume that has got another folder, which the pod's running containers do not see.</summary>
+    /// <returns>The volume's name, until <see cref="ForgetReplaced"/>; null if there is none.</returns>
+    public static string? FindReplaced(KubeletOptions options, Pod pod) =>
+        ReplacedMarksOf(options, pod) is [var mark, ..] ? Path.GetFileName(mark)[ReplacedMark.Length..] : null;
+
+    public static void ForgetReplaced(KubeletOptions options, Pod pod) => Array.ForEach(ReplacedMarksOf(options, pod), File.Delete);
 
     /// <returns>The path on the host of a hostPath volume.</returns>
     public string SetUpHostPath(JsonElement source) => HostPaths.Check(source, options.HostPathMap);
@@ -80,6 +88,12 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
         }
         else if (Directory.Exists(path) || TryUndelete(volume))
         {
+            // The new mount hides that the folder was replaced. A file tells that to a restarted kubelet too.
+            if (LocalPathName.FolderOf(volume, options.LocalPathDir) is not null && files.ShowsOtherFolder(path, inPod))
+            {
+                UnsyncedFile.Write(Path.Combine(options.PodDir(pod.Uid), ReplacedMark + volume.Name), []);
+            }
+
             // Backup tools find the files in the pod's folder. Containers mount the original, and so also get the mounts inside it.
             files.BindFolder(path, inPod);
         }
@@ -105,6 +119,9 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
 
     private static string MountsOf(KubeletOptions options, Pod pod) =>
         Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume");
+
+    private static string[] ReplacedMarksOf(KubeletOptions options, Pod pod) =>
+        Directory.Exists(MountsOf(options, pod)) ? Directory.GetFiles(options.PodDir(pod.Uid), ReplacedMark + "*") : [];
 
     /// <returns>NAMESPACE/NAME; null if the volume is not the local-path provisioner's.</returns>
     private static string? LocalClaimOf(KubeObject volume) =>
