@@ -87,7 +87,7 @@ internal static class RemoveCommand
         try
         {
             return await client.FindAsync(Resources.Nodes, new ObjectKey("", node), stopping) is not null
-                && (await LocalClaims.ListWithLostAsync(client, stopping)).Any(claim => claim.Node == node);
+                && (await LocalClaims.ListWithLostAsync(client, stopping)).Any(claim => claim.MayBeOn(node));
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {

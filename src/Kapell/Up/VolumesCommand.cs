@@ -127,7 +127,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         bool leavesClaims = false;
         IReadOnlyList<LocalClaim> withVolume = await LocalClaims.ListAsync(client, stopping);
         IEnumerable<LocalClaim> all = withVolume.UnionBy(await LocalClaims.ListLostAsync(client, stopping), static claim => claim.Volume);
-        foreach (LocalClaim claim in all.Where(c => c.Node == node && !seen.Contains(c)))
+        foreach (LocalClaim claim in all.Where(c => c.MayBeOn(node) && !seen.Contains(c)))
         {
             string names = claim.Name;
             seen.Add(claim);
@@ -167,7 +167,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         async Task RemoveAsync()
         {
             // The claims that were seen and are left are ephemeral, or given up. A new one makes the removal refuse.
-            bool hasNewClaim = (await LocalClaims.ListWithLostAsync(client, stopping)).Any(c => c.Node == node && !seen.Contains(c));
+            bool hasNewClaim = (await LocalClaims.ListWithLostAsync(client, stopping)).Any(c => c.MayBeOn(node) && !seen.Contains(c));
             await remove(!hasNewClaim, stopping);
         }
 

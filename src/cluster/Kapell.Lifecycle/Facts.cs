@@ -128,9 +128,12 @@ internal sealed record ApiFacts(
 
 /// <summary>A claim whose data lies on the disk of one node.</summary>
 /// <param name="Name">The claim as <c>NAMESPACE/NAME</c>.</param>
+/// <param name="Node">Empty if that is unknown, because the claim's PersistentVolume was deleted.</param>
 /// <param name="IsProvisioned">True if the local-path provisioner has made the volume.</param>
 internal sealed record LocalClaim(string Name, string Volume, string Node, bool IsProvisioned)
 {
+    public bool MayBeOn(string node) => Node == node || Node.Length == 0;
+
     public override string ToString() => $"the claim {Name} on {Node}";
 }
 

@@ -87,7 +87,7 @@ internal sealed class Removal(string name, bool keepsKeys, TimeSpan drainLimit) 
 
     private Step? StrandedData(ApiFacts api, bool hasNode)
     {
-        string claims = string.Join(", ", api.Claims.Where(c => c.Node == name).Select(static c => c.Name).Order(StringComparer.Ordinal));
+        string claims = string.Join(", ", api.Claims.Where(c => c.MayBeOn(name)).Select(static c => c.Name).Order(StringComparer.Ordinal));
         if (claims.Length == 0)
         {
             return null;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
@@ -15,16 +16,20 @@ internal static class LocalClaims
         [.. (await client.ListAsync(Resources.PersistentVolumes, "", stopping)).Items.Select(Of).OfType<LocalClaim>()];
 
     /// <summary>Lists the local-path claims whose PersistentVolume was deleted. Their files are still on a node.</summary>
-    /// <remarks>Only the volume records a move, so the node is that of the claim's pod, or else the one that provisioned it.</remarks>
+    /// <remarks>Only the volume records a move, so without a running pod the node is unknown.</remarks>
     public static async Task<IReadOnlyList<LocalClaim>> ListLostAsync(KubeClient client, CancellationToken stopping)
     {
         List<LocalClaim> lost = [];
-        foreach (KubeObject claim in (await client.ListAsync(Resources.PersistentVolumeClaims, "", stopping)).Items.Where(IsLost))
+        foreach (KubeObject claim in (await client.ListAsync(Resources.PersistentVolumeClaims, "", stopping)).Items)
         {
-            string? running = (await client.ListAsync(Resources.Pods, claim.Namespace, stopping)).Items
+            if (claim.Status.Text("phase") != "Lost" || !await IsLocalPathAsync(client, claim, stopping))
+            {
+                continue;
+            }
+
+            string node = (await client.ListAsync(Resources.Pods, claim.Namespace, stopping)).Items
                 .Where(pod => pod.Status.Text("phase") == "Running" && PodReferences.ClaimsOf(pod).Contains(claim.Name))
-                .Select(static pod => pod.Spec.Text("nodeName")).FirstOrDefault();
-            string node = running ?? claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, "");
+                .Select(static pod => pod.Spec.Text("nodeName")).FirstOrDefault("");
             lost.Add(new LocalClaim($"{claim.Key}", claim.Spec.Text("volumeName"), node, IsProvisioned: true));
         }
 
@@ -55,6 +60,16 @@ internal static class LocalClaims
         return new LocalClaim(name, volume.Name, nodes[0].ToString(), isProvisioned);
     }
 
-    private static bool IsLost(KubeObject claim) => claim.Status.Text("phase") == "Lost"
-        && claim.Annotations.GetValueOrDefault(VolumeAnnotations.Provisioner) == LocalPathName.Provisioner;
+    private static async Task<bool> IsLocalPathAsync(KubeClient client, KubeObject claim, CancellationToken stopping)
+    {
+        if (claim.Annotations.TryGetValue(VolumeAnnotations.Provisioner, out string? provisioner))
+        {
+            return provisioner == LocalPathName.Provisioner;
+        }
+
+        // A restored claim was never provisioned, so it lacks the annotation. Without its class, it may be of local-path.
+        ObjectKey key = new("", claim.Spec.Text("storageClassName"));
+        return key.Name.Length > 0 && (await client.FindAsync(Resources.StorageClasses, key, stopping) is not { } storageClass
+            || storageClass.Root.Text("provisioner") == LocalPathName.Provisioner);
+    }
 }

@@ -76,6 +76,17 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
                 $"kapell why pod/{first} --namespace {pod.Namespace}; or scale the StatefulSet to 0 for this command. "
                     + ClaimGroup.ScalingCaveat);
         }
+
+        foreach (string name in IsPlaced(pod) && !pod.IsDeleting ? PodReferences.ClaimsOf(pod) : [])
+        {
+            KubeObject? claim = await client.FindAsync(Resources.PersistentVolumeClaims, new ObjectKey(pod.Namespace, name), stopping);
+            RefuseDoomed(claim);
+            if (claim?.Status.Text("phase") == "Lost")
+            {
+                throw new UpException($"the pod {pod.Key} must stop, and could not start again: its claim {name} has lost its volume",
+                    $"with a TIME before the volume's deletion: kapell restore --at TIME --only {pod.Namespace}/pvc/{name}");
+            }
+        }
     }
 
     /// <exception cref="UpException">A claim is being deleted, so that it would end as soon as a hold stops its pod.</exception>
@@ -83,12 +94,7 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     {
         foreach (LocalClaim claim in claims)
         {
-            KubeObject? stored = await client.FindAsync(Resources.PersistentVolumeClaims, ClaimGroup.KeyOf(claim.Name), stopping);
-            if (stored is { IsDeleting: true })
-            {
-                throw new UpException($"the claim {claim.Name} is being deleted, and would end as soon as its pod stops",
-                    HarmfulPods.StepsToKeep(stored, "TIME") + ". TIME is any moment before the scaling");
-            }
+            RefuseDoomed(await client.FindAsync(Resources.PersistentVolumeClaims, ClaimGroup.KeyOf(claim.Name), stopping));
         }
     }
 
@@ -210,6 +216,15 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
         }
 
         return null;
+    }
+
+    private static void RefuseDoomed(KubeObject? claim)
+    {
+        if (claim is { IsDeleting: true })
+        {
+            throw new UpException($"the claim {claim.Key} is being deleted, and would end as soon as its pod stops",
+                HarmfulPods.StepsToKeep(claim, "TIME") + ". TIME is any moment before the scaling");
+        }
     }
 
     private static bool IsPlaced(KubeObject pod) => pod.Spec.Text("nodeName").Length > 0 && !ClaimGroup.HasFinished(pod);

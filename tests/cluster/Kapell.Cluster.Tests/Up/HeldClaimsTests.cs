@@ -37,6 +37,30 @@ public sealed class HeldClaimsTests
     }
 
     [Fact]
+    public async Task A_pod_is_not_stopped_while_any_of_its_claims_is_lost_or_being_deleted()
+    {
+        KubeObject pod = Parse("""
+            {metadata: {namespace: default, name: db, ownerReferences: [{kind: ReplicaSet, name: db, controller: true}]},
+             spec: {nodeName: one, volumes: [{name: log, persistentVolumeClaim: {claimName: log}}]}}
+            """);
+        ObjectKey log = new("default", "log");
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        await server.Client.CreateAsync(Resources.PersistentVolumeClaims, "default", Parse("""
+            {metadata: {name: log, finalizers: [test/in-use]}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+            """).ToNode(), None);
+        Task Check() => HeldClaims.RefuseIrreplaceableAsync(server.Client, pod, None);
+        await Check();
+
+        await server.Client.PatchAsync(Resources.PersistentVolumeClaims, log, PatchKind.Merge,
+            Parse("{status: {phase: Lost}}").ToNode(), RequestOptions.For("status"), None);
+        Assert.EndsWith("log has lost its volume", (await Assert.ThrowsAsync<UpException>(Check)).Why, StringComparison.Ordinal);
+
+        await server.Client.DeleteAsync(Resources.PersistentVolumeClaims, log, new DeleteOptions(), None);
+        Assert.Contains("default/log is being deleted", (await Assert.ThrowsAsync<UpException>(Check)).Why, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Only_moves_of_ready_replicas_of_one_controller_wait_for_each_other()
     {
         static VolumeMove Move(string owner, string ready) => new(new ClaimGroup([], [Parse($$"""

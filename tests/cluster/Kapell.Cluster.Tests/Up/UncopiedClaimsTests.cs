@@ -21,18 +21,22 @@ public sealed class UncopiedClaimsTests
     [Fact]
     public async Task A_period_without_effect_and_a_claim_without_its_volume_are_named()
     {
-        static string Claim(string name, string volume, string annotations) => $$"""
+        static string Claim(string name, string volume, string annotations, string storageClass = "") => $$"""
             ---
             {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {namespace: default, name: {{name}}, annotations: { {{annotations}} } },
-             spec: {volumeName: {{volume}}, storageClassName: '', {{Size}} } }
+             spec: {volumeName: {{volume}}, storageClassName: '{{storageClass}}', {{Size}} } }
 
             """;
+        static string Class(string name, string provisioner) =>
+            $"---\n{{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {{name: {name}}}, provisioner: {provisioner}}}\n";
         string objects = """
             ---
             {apiVersion: v1, kind: PersistentVolume, metadata: {name: share},
              spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, nfs: {server: nas.test, path: /photos}}}
 
             """
+            + Class("disks", LocalPathName.Provisioner) + Class("cloud", "cloud.test")
+            + Claim("restored", "gone", "", "disks") + Claim("foreign", "remote", "", "cloud")
             + Claim("photos", "share", "kapell.io/backup: 1h") + Claim("cache", "share", "kapell.io/backup: never")
             + Claim("db", "deleted", "pv.kubernetes.io/bind-completed: 'yes', volume.kubernetes.io/selected-node: two, "
                 + $"volume.kubernetes.io/storage-provisioner: {LocalPathName.Provisioner}");
@@ -40,12 +44,17 @@ public sealed class UncopiedClaimsTests
         await server.StartAsync();
         await new Applier(server.Client, "test", TimeProvider.System)
             .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(objects), "test"), "", None);
-        await server.Client.PatchAsync(Resources.PersistentVolumeClaims, new ObjectKey("default", "db"), PatchKind.Merge,
-            new JsonObject { ["status"] = new JsonObject { ["phase"] = "Lost" } }, RequestOptions.For("status"), None);
+        foreach (string lost in (string[])["db", "restored", "foreign"])
+        {
+            await server.Client.PatchAsync(Resources.PersistentVolumeClaims, new ObjectKey("default", lost), PatchKind.Merge,
+                new JsonObject { ["status"] = new JsonObject { ["phase"] = "Lost" } }, RequestOptions.For("status"), None);
+        }
 
         ProblemException idle = Assert.Single(await UncopiedClaims.FindIdlePeriodsAsync(server.Client, None));
         Assert.StartsWith("kubectl annotate pvc photos --namespace default kapell.io/backup-", idle.NextStep, StringComparison.Ordinal);
-        Assert.Equal([new LocalClaim("default/db", "deleted", "two", IsProvisioned: true)],
-            await LocalClaims.ListWithLostAsync(server.Client, None));
+
+        // A claim may have moved since two has provisioned it.
+        IReadOnlyList<LocalClaim> claims = await LocalClaims.ListWithLostAsync(server.Client, None);
+        Assert.Equal(["default/db", "default/restored"], claims.Where(static c => c.MayBeOn("three")).Select(static c => c.Name));
     }
 }
