@@ -41,7 +41,8 @@ public sealed class SoakTests
     public Task Ten_partitions() => Partitions.HealAsync(20, 45, 60, 30, 90, 50, 150, 25, 300, 75);
 
     [Fact(Explicit = true)]
-    public Task Three_servers_share_an_IPv6_address() => ThreeServers.GrowAsync(isIPv6: true);
+    public Task Three_servers_vote_within_a_minute_and_share_an_IPv6_address() =>
+        ThreeServers.GrowAsync(isIPv6: true, growthMax: TimeSpan.FromMinutes(1));
 
     [Fact(Explicit = true)]
     public Task A_hundred_rounds_of_real_faults() => RunAsync(Script.RealFaults("--rounds", "100"));

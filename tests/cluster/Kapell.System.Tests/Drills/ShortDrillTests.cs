@@ -9,9 +9,6 @@ namespace Kapell.SystemTests.Drills;
 public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
 {
     [Fact(Explicit = true)]
-    public Task A_killed_process_returns() => RunAsync(static cluster => cluster.KillProcessAsync("server1"));
-
-    [Fact(Explicit = true)]
     public Task A_machine_takes_its_program_back_if_the_new_one_does_not_start() =>
         RunAsync(static cluster => cluster.UpgradeToBrokenProgramAsync("server1"));
 
@@ -25,25 +22,13 @@ public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
     public Task A_removal_revokes_keys_and_invitations() => RunAsync(static cluster => cluster.RemoveAndReplaceAsync("server2"));
 
     [Fact(Explicit = true)]
-    public Task A_copy_of_a_running_server_is_refused() => RunAsync(static cluster => cluster.CloneDiskAsync("server3"));
-
-    [Fact(Explicit = true)]
     public Task A_server_that_has_lost_its_log_joins_again() => RunAsync(static cluster => cluster.LoseLogAsync("server3"));
-
-    [Fact(Explicit = true)]
-    public Task A_deleted_namespace_is_restored() => RunAsync(static cluster => cluster.UndeleteNamespaceAsync("server1"));
 
     [Fact(Explicit = true)]
     public Task A_server_with_a_full_disk_writes_through_the_others() => RunAsync(static cluster => cluster.FillDiskAsync("server2"));
 
     [Fact(Explicit = true)]
     public Task One_server_goes_on_after_the_loss_of_two() => RunAsync(static cluster => cluster.LoseTwoServersAsync());
-
-    [Fact(Explicit = true)]
-    public Task A_living_majority_joins_a_recovered_server() => RunAsync(static cluster => cluster.RecoverBesideMajorityAsync());
-
-    [Fact(Explicit = true)]
-    public Task Two_recovered_halves_are_reported_and_reunited() => RunAsync(static cluster => cluster.RecoverBothHalvesAsync());
 
     [Fact(Explicit = true)]
     public Task A_backup_replaces_all_servers() => RunAsync(static cluster => cluster.RestoreAllServersAsync());

@@ -20,11 +20,11 @@ internal static class ThreeServers
     private static readonly string[] Servers = ["server", "node1", "node2"];
 
     /// <remarks><c>KAPELL_FORMER</c>, a program outside /tmp and /run, creates the cluster if it is set.</remarks>
-    public static async Task GrowAsync(bool isIPv6)
+    public static async Task GrowAsync(bool isIPv6, TimeSpan growthMax)
     {
         string address = isIPv6 ? "fd00:9::200" : "10.9.0.200";
         await using MachineLab lab = new();
-        await lab.UpAsync(nodes: 3);
+        await lab.WithWeightAsync(processes: 3, lab.UpAsync(nodes: 3));
         foreach ((int index, string machine) in ((string[])["node1", "node2", "node3", "server"]).Index())
         {
             await lab.On(machine).RunAsync(Wipe);
@@ -49,7 +49,7 @@ internal static class ThreeServers
         string invitation = await InviteAsync(server);
         await lab.On("node2").RunAsync(invitation);
         await server.UntilAsync("node1.*node2.*server.* vote$", StatusWellOrNot);
-        Assert.InRange(growing.Elapsed.TotalSeconds, 0, 60);
+        Assert.InRange(growing.Elapsed, TimeSpan.Zero, growthMax);
         await lab.On("node3").RefusesAsync(@"10\.9\.0\.3", invitation); // the error names who used the invitation
         Assert.Equal(containers, await lab.On("node2").RunAsync(Containers));
 
