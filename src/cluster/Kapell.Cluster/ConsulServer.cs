@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Upgrades;
 using Kapell.Consul.Hosting;
 using Kapell.Consul.Settings;
 using Kapell.Machinery;
@@ -12,7 +13,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
 
-/// <summary>The Consul server of <c>up --consul</c>. Damage in its folder stops only Consul, and shows in <c>kapell status</c>.</summary>
+/// <summary>
+/// The Consul server of <c>up --consul</c>. Once it has run, a fault stops only Consul, and shows in <c>kapell status</c>.
+/// </summary>
 internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Action<string> say)
 {
     /// <summary>The pause between two attempts, and the time after which a running agent counts as started.</summary>
@@ -33,9 +36,11 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
 
     private bool IsSetAside => FolderNames.Find(layout.DataDir, Damaged).Length > 0;
 
+    private bool HasStore => Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul));
+
     private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
 
-    /// <summary>Runs the agent, and repeats a start that damage has ended. A person or the other servers may have mended it.</summary>
+    /// <summary>Runs the agent, and repeats a start that has failed. A person or the other servers may have mended the fault.</summary>
     public async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -48,6 +53,8 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
                 continue;
             }
 
+            // A person watches the first start, and an upgrade must fail so that the former program returns.
+            bool isUnattended = HasStore && !ProgramTrial.IsUnderWay(layout);
             using StringWriter said = new();
             ComponentMain main = Components.Consul(awaitsPeers: IsSetAside, name => _rival = new Rival(name, clock.GetTimestamp()),
                 (lacksMajority, newer) => (_lacksMajority, _newerBackupOn) = (lacksMajority, newer));
@@ -68,6 +75,9 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
                 case ConsulCommand.FileIsUnusable:
                     _fault = new UpException("Consul does not run, and Kubernetes goes on without it",
                         $"{reason}. For an empty folder: {SetAside}; {Refill()}");
+                    break;
+                case not 0 when isUnattended:
+                    NoteFault(reason);
                     break;
                 default:
                     if (code != 0)
@@ -99,7 +109,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
         }
 
         // An agent whose store is gone waits for other servers, and never founds a second data centre.
-        bool hasStore = Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul));
+        bool hasStore = HasStore;
         if (!Directory.Exists(layout.Consul) || (hasStore && !_lacksMajority))
         {
             _wellAt = clock.GetTimestamp();
@@ -131,6 +141,18 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock, Act
 
         throw new UpException($"{Waits}; {Refill()}",
             $"start them, and see kapell status on one that has a store. If none has, on the one with the newest state: {GoOnAlone()}");
+    }
+
+    private void NoteFault(string reason)
+    {
+        UpException fault = new($"Consul does not run, and Kubernetes goes on without it. {reason}",
+            $"mend that, and Consul starts by itself; its settings are in {layout.ConfFile("consul.d")}");
+        if (fault.Why != _fault?.Why)
+        {
+            say(fault.Why);
+        }
+
+        _fault = fault;
     }
 
     /// <summary>The commands by which a person gives up all other Consul servers.</summary>

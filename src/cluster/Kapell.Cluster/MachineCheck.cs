@@ -29,10 +29,11 @@ internal static class MachineCheck
             PrivateFile.SetMode(closed, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         }
 
-        // An existing etcd has a reserve file and must start even on a full disk, or objects could not be deleted to free space.
+        // An existing etcd must start even on a full disk, or objects could not be deleted to free space.
         // A worker that has joined must start too, or its pods would stay down after a reboot.
         long free = new DriveInfo(layout.DataDir).AvailableFreeSpace;
-        if (free < FreeBytesMin && !File.Exists(layout.StoreReserve) && !File.Exists(layout.JoinedFile))
+        bool hasStore = File.Exists(layout.StoreReserve) || Directory.Exists(Path.Combine(layout.Etcd, "member"));
+        if (free < FreeBytesMin && !hasStore && !File.Exists(layout.JoinedFile))
         {
             throw new UpException($"the disk under {layout.DataDir} has only {free >> 20} MiB free; {FreeBytesMin >> 20} MiB are needed",
                 "make room, or choose another folder with --data-dir");

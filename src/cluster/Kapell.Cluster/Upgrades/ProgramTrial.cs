@@ -21,6 +21,9 @@ internal static class ProgramTrial
 
     private static string Running => Environment.ProcessPath!; // not null on Linux
 
+    /// <summary>True while an upgrade may still fall back to the former program.</summary>
+    public static bool IsUnderWay(ClusterLayout layout) => Running != Installed && !File.Exists(layout.ReadyFile);
+
     public static string OnTrialFor(string installed) => installed + Ending;
 
     /// <summary>Installs the running program, unless it is the installed one.</summary>

@@ -32,8 +32,8 @@ internal sealed class TrafficKeeper(ClusterLayout layout, string part, TimeProvi
 
     public Daemon Daemon { get; } = new NodeDaemons(layout).Traffic(part);
 
-    /// <summary>True while an upgrade may still fall back to the former program.</summary>
-    public bool IsOnTrial => Environment.ProcessPath != ProgramTrial.Installed && !File.Exists(layout.ReadyFile);
+    /// <inheritdoc cref="ProgramTrial.IsUnderWay"/>
+    public bool IsOnTrial => ProgramTrial.IsUnderWay(layout);
 
     /// <summary>Ends a cluster's traffic processes, and forgets their tables.</summary>
     public static Task StopAllAsync(ClusterLayout layout, TimeProvider time, CancellationToken cancellation) => Task.WhenAll(
